@@ -139,16 +139,16 @@ let package = Package(
             [
                 "Access", "AdminProtos", "Configuration", "Controller", "Coordination",
                 "DataProtos", "Essentials", "Groups", "Metadata", "Network", "NodeCore", "RPC",
-                "Records", "Replicas", "Replication", "ShareGroups", "StateProtos", "Storage",
-                "Telemetry", "Transactions", nioCore, protobuf, hashTrees, deque, logging,
+                "Records", "Replicas", "ShareGroups", "StateProtos", "Storage", "Telemetry",
+                "Transactions", nioCore, protobuf, hashTrees, deque, logging,
             ]),
         module(
             "RPCServer",
             [
-                "Access", "AccessProtos", "AdminProtos", "BrokerServices", "Configuration",
-                "Controller", "DataProtos", "Essentials", "Groups", "Identity", "Metadata",
-                "Network", "NodeCore", "RPC", "Records", "Replicas", "StateProtos", "Storage",
-                "Transactions", nioCore, protobuf, hashTrees, deque, logging,
+                "Access", "AccessProtos", "AdminProtos", "BrokerServices", "DataProtos",
+                "Essentials", "Groups", "Identity", "Metadata", "Network", "NodeCore", "RPC",
+                "Records", "Replicas", "StateProtos", "Storage", "Transactions", nioCore, protobuf,
+                hashTrees, deque, logging,
             ]),
         module(
             "KafkaServer",

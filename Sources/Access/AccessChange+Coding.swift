@@ -9,8 +9,8 @@ extension AccessChange {
     /// - Throws: `INVALID_REQUEST` for an unknown name or an invalid value.
     package init(_ wire: WireAccessChange) throws(Failure) {
         switch wire.kind {
-        case .addRule(let rule)?: self = .rule(try AccessRule(rule), exists: true)
-        case .removeRule(let rule)?: self = .rule(try AccessRule(rule), exists: false)
+        case .addAcl(let rule)?: self = .rule(try ACL(rule), exists: true)
+        case .removeAcl(let rule)?: self = .rule(try ACL(rule), exists: false)
         case .credential(let wire)? where wire.mechanism == Self.saltKeyMechanism:
             self = .saltKey(Array(wire.serverKey))
         case .credential(let wire)?:
@@ -36,7 +36,7 @@ extension AccessChange {
         var wire = WireAccessChange()
         switch self {
         case .rule(let rule, let exists):
-            wire.kind = exists ? .addRule(rule.wire) : .removeRule(rule.wire)
+            wire.kind = exists ? .addAcl(rule.wire) : .removeAcl(rule.wire)
         case .credential(let user, let mechanism, let credential):
             wire.credential.user = user
             wire.credential.mechanism = mechanism.name
@@ -61,8 +61,8 @@ extension AccessChange {
     }
 }
 
-extension AccessRule {
-    package init(_ wire: WireAccessRule) throws(Failure) {
+extension ACL {
+    package init(_ wire: WireAclBinding) throws(Failure) {
         let kind = try AccessResource.Kind(name: wire.resourceType)
         self.init(
             wire.principal, try AccessOperation(name: wire.operation),
@@ -70,8 +70,8 @@ extension AccessRule {
             host: wire.host.isEmpty ? "*" : wire.host, denies: wire.deny)
     }
 
-    fileprivate var wire: WireAccessRule {
-        var wire = WireAccessRule()
+    fileprivate var wire: WireAclBinding {
+        var wire = WireAclBinding()
         wire.principal = principal
         wire.host = host
         wire.operation = operation.name
@@ -89,7 +89,7 @@ extension WireDescribeAccessResponse {
         self.init()
         for change in image.changes {
             switch change {
-            case .rule(let rule, _): rules.append(rule.wire)
+            case .rule(let rule, _): acls.append(rule.wire)
             case .roles: roles.append(change.wire.roles)
             case .saltKey: break
             case .quota: quotas.append(change.wire.quota)

@@ -2,7 +2,7 @@ package import Essentials
 
 /// An idempotent change to an `AccessImage`.
 package enum AccessChange: Equatable, Sendable {
-    case rule(AccessRule, exists: Bool)
+    case rule(ACL, exists: Bool)
     case credential(user: String, ScramMechanism, ScramCredential?)
     case roles(user: String, [String])
     case quota(QuotaKey, perSecond: Int64?)

@@ -3,7 +3,7 @@ import HashTreeCollections
 
 /// The part of the cluster's metadata with users, ACLs and quotas.
 package struct AccessImage: Equatable, Sendable {
-    package private(set) var rules = AccessRules()
+    package private(set) var rules = ACLSet()
     /// No entry is empty.
     package private(set) var credentials = UserMap<[ScramMechanism: ScramCredential]>()
     /// How many credentials have each shape; the decoys for unknown users imitate them.

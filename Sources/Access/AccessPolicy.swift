@@ -2,14 +2,14 @@ package import Essentials
 
 /// Authorizes operations by the ACLs and the node's own configuration.
 package struct AccessPolicy: Sendable {
-    package enum Verdict: Equatable, Sendable {
+    package enum Decision: Equatable, Sendable {
         case superUser
         /// This ACL allows or denies the operation.
-        case rule(AccessRule)
+        case rule(ACL)
         /// The resource has no ACL, and the node allows access to such resources.
         case unprotected
         /// Denied; this ACL would allow the operation.
-        case missing(AccessRule)
+        case missing(ACL)
 
         package var allows: Bool {
             switch self {
@@ -42,17 +42,17 @@ package struct AccessPolicy: Sendable {
     }
 
     package func decide(
-        _ operation: AccessOperation, _ scope: AccessRule.Scope, user: String,
+        _ operation: AccessOperation, _ scope: ACL.Scope, user: String,
         host: @autoclosure () -> String, in image: AccessImage
-    ) -> Verdict {
+    ) -> Decision {
         if superUsers.contains(user) { return .superUser }
         switch image.rules.find(operation, scope, for: image.principals(of: user), host: host()) {
         case .rule(let rule): return .rule(rule)
         case .unprotected where allowsUnprotected: return .unprotected
-        case .unprotected, .noneFits:
+        case .unprotected, .noMatch:
             var scope = scope
             scope.resource = AccessResource(scope.resource.kind, scope.resource.name.shortened)
-            return .missing(AccessRule("User:" + user, operation, scope))
+            return .missing(ACL("User:" + user, operation, scope))
         }
     }
 
@@ -62,14 +62,14 @@ package struct AccessPolicy: Sendable {
     /// - Returns: the denial of the first such name, or `nil` if there is none.
     package func denial(
         of operation: AccessOperation, onTopicsUnder prefix: String, user: String, host: String,
-        in image: AccessImage, where isMeant: (String) -> Bool
-    ) -> Verdict? {
-        var first: (name: String, verdict: Verdict)?
+        in image: AccessImage, where isRequested: (String) -> Bool
+    ) -> Decision? {
+        var first: (name: String, verdict: Decision)?
         for scope in image.rules.scopes(of: .topic, under: prefix) {
             let name = scope.resource.name
             if let first, first.name <= name { continue }
-            let verdict = decide(operation, scope, user: user, host: host, in: image)
-            if !verdict.allows, scope.isPrefix || isMeant(name) { first = (name, verdict) }
+            let decision = decide(operation, scope, user: user, host: host, in: image)
+            if !decision.allows, scope.isPrefix || isRequested(name) { first = (name, decision) }
         }
         return first?.verdict
     }

@@ -44,7 +44,7 @@ package struct UsageLedger: Sendable {
     package static let maxClients = 10_000
     private static let others = ClientName(user: "(others)", id: "")
     private static let burst = Duration.seconds(1)
-    private static let memory = Duration.seconds(60)
+    private static let idleExpiry = Duration.seconds(60)
 
     package private(set) var totals: [ClientName: Totals] = [:]
     private var buckets: [Account: TokenBucket] = [:]
@@ -57,8 +57,8 @@ package struct UsageLedger: Sendable {
         _ amount: Int, _ kind: QuotaKind, to client: ClientName, in image: AccessImage,
         now: MonotonicTime
     ) {
-        if cleanups.admit(oncePer: Self.memory, now: now) {
-            totals = totals.filter { now - $0.value.lastUse < Self.memory }
+        if cleanups.admit(oncePer: Self.idleExpiry, now: now) {
+            totals = totals.filter { now - $0.value.lastUse < Self.idleExpiry }
             buckets = buckets.filter { $0.value.fullAt > now }
         }
         let name = totals.count < Self.maxClients || totals[client] != nil ? client : Self.others

@@ -45,7 +45,7 @@ struct BenchTopicOptions: ParsableArguments {
         let name = "bench-\(UInt32.random(in: 0 ... .max))"
         _ = try await admin.createTopic(
             NewTopic(name: name, partitions: partitions, replicationFactor: replicationFactor))
-        let description = try await admin.waitUntilLed(name)
+        let description = try await admin.waitForLeaders(name)
         do {
             let result = try await body(description)
             if !keepTopic { try await admin.deleteTopic(name) }
@@ -74,40 +74,40 @@ struct BenchClusterOptions: ParsableArguments {
 
 /// The results of a benchmark, printed as one line or one JSON field per metric.
 struct BenchReport {
-    private var figures: [(name: String, label: String, value: JSONValue, text: String)] = []
+    private var metrics: [(name: String, label: String, value: JSONValue, text: String)] = []
 
     /// The metrics whose value is a single number.
     var numbers: [(name: String, label: String, value: Double)] {
-        figures.compactMap { figure in
-            switch figure.value {
-            case .integer(let value): (figure.name, figure.label, Double(value))
-            case .number(let value): (figure.name, figure.label, value)
+        metrics.compactMap { metric in
+            switch metric.value {
+            case .integer(let value): (metric.name, metric.label, Double(value))
+            case .number(let value): (metric.name, metric.label, value)
             case .null, .bool, .string, .array, .object, .raw: nil
             }
         }
     }
 
     mutating func add(_ name: String, _ label: String, _ value: Int, unit: String = "") {
-        figures.append((name, label, JSONValue(value), "\(value)\(unit)"))
+        metrics.append((name, label, JSONValue(value), "\(value)\(unit)"))
     }
 
     mutating func add(
         _ name: String, _ label: String, _ value: Double, places: Int = 2, unit: String = ""
     ) {
-        figures.append((name, label, .number(value), rounded(value, places) + unit))
+        metrics.append((name, label, .number(value), rounded(value, places) + unit))
     }
 
     mutating func add(_ name: String, _ label: String, _ value: String) {
-        figures.append((name, label, .string(value), value))
+        metrics.append((name, label, .string(value), value))
     }
 
     mutating func add(_ name: String, _ label: String, _ values: [Double]) {
         let text = values.map { "\($0)" }.joined(separator: " ")
-        figures.append((name, label, .array(values.map { .number($0) }), text))
+        metrics.append((name, label, .array(values.map { .number($0) }), text))
     }
 
     /// Adds the record count, size, duration and throughput.
-    mutating func add(_ rate: Rate) {
+    mutating func add(_ rate: Throughput) {
         add("records", "Records", rate.records)
         add("bytes", "Value bytes", rate.bytes)
         add("seconds", "Time", rate.seconds, places: 3, unit: " s")
@@ -116,7 +116,7 @@ struct BenchReport {
     }
 
     /// Adds the CPU time and memory that the client and the cluster used to transfer `bytes`.
-    mutating func add(_ usage: BenchUsage, bytes: Int) {
+    mutating func add(_ usage: BenchResourceUsage, bytes: Int) {
         let gigabytes = Double(bytes) / 1e9
         add("clientCPUSeconds", "Client CPU", usage.client, unit: " s")
         if bytes > 0 {
@@ -145,12 +145,12 @@ struct BenchReport {
     }
 
     func print(_ format: OutputFormat) {
-        let width = figures.reduce(0) { max($0, $1.label.count) }
+        let width = metrics.reduce(0) { max($0, $1.label.count) }
         printResult(
-            format, json: .object(figures.map { ($0.name, $0.value) }),
-            text: figures.map { figure in
-                let padding = String(repeating: " ", count: width - figure.label.count)
-                return "\(figure.label):\(padding)  \(figure.text)"
+            format, json: .object(metrics.map { ($0.name, $0.value) }),
+            text: metrics.map { metric in
+                let padding = String(repeating: " ", count: width - metric.label.count)
+                return "\(metric.label):\(padding)  \(metric.text)"
             })
     }
 }

@@ -1,7 +1,6 @@
 import ArgumentParser
 import CommandSupport
 import Essentials
-import Millrace
 
 /// A benchmark whose results can be compared between runs.
 protocol Benchmark: AsyncParsableCommand {
@@ -82,18 +81,18 @@ struct BenchCompareCommand: AsyncParsableCommand {
                 if isFirst { reports.first.append(report) } else { reports.second.append(report) }
             }
         }
-        let figures = BenchComparison.figures(of: reports.first, and: reports.second)
+        let metrics = BenchComparison.metrics(of: reports.first, and: reports.second)
         var table = Table("METRIC", "FIRST", "SECOND", "RATIO")
-        for figure in figures {
+        for metric in metrics {
             table.add(
-                figure.label, rounded(figure.first, 3), rounded(figure.second, 3),
-                figure.ratio.map { rounded($0, 2) } ?? "-")
+                metric.label, rounded(metric.first, 3), rounded(metric.second, 3),
+                metric.ratio.map { rounded($0, 2) } ?? "-")
         }
         printResult(
             output.output,
             json: .object([
                 ("runs", JSONValue(runs)),
-                ("metrics", .object(figures.map { ($0.name, $0.json) })),
+                ("metrics", .object(metrics.map { ($0.name, $0.json) })),
             ]), text: table.lines)
     }
 }
@@ -116,7 +115,7 @@ struct BenchComparison {
     }
 
     /// Compares every measured metric, skipping those that are constant across all runs.
-    static func figures(of first: [BenchReport], and second: [BenchReport]) -> [BenchComparison] {
+    static func metrics(of first: [BenchReport], and second: [BenchReport]) -> [BenchComparison] {
         guard let names = first.first?.numbers else { return [] }
         return names.compactMap { name, label, _ in
             let values = [first, second].map { reports in

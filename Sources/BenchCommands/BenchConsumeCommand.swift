@@ -71,19 +71,19 @@ struct BenchConsumeCommand: Benchmark {
 
     func measure() async throws -> BenchReport {
         let processes = try cluster.cluster()
-        let slowed = try slowBroker.flatMap { try processes?.pid(of: "broker", id: $0) }
+        let slowPID = try slowBroker.flatMap { try processes?.pid(of: "broker", id: $0) }
         return try await client.withClient { client in
             let description = try await Admin(client: client).describeTopic(topic)
-            let usage = BenchUsage.Start(processes)
+            let usage = BenchResourceUsage.Start(processes)
             let start = SystemClock.now
-            let (reads, times) = try await Self.slowing(slowed) {
-                try await withThrowingTaskGroup(of: (Read, Duration).self) { group in
+            let (reads, times) = try await Self.withSlowProcess(slowPID) {
+                try await withThrowingTaskGroup(of: (ReadTotals, Duration).self) { group in
                     for _ in 0..<consumers {
                         group.addTask {
                             (try await read(description, client), SystemClock.now - start)
                         }
                     }
-                    var reads: [Read] = []
+                    var reads: [ReadTotals] = []
                     var times: [Duration] = []
                     for try await (read, time) in group {
                         reads.append(read)
@@ -98,7 +98,8 @@ struct BenchConsumeCommand: Benchmark {
             var report = BenchReport()
             report.add("topic", "Topic", topic)
             report.add("partitions", "Partitions", description.partitions.count)
-            report.add(Rate(records: reads.reduce(0) { $0 + $1.records }, bytes: bytes, time: time))
+            report.add(
+                Throughput(records: reads.reduce(0) { $0 + $1.records }, bytes: bytes, time: time))
             if consumers > 1 {
                 report.add("consumers", "Consumers", consumers)
                 report.add(
@@ -110,17 +111,17 @@ struct BenchConsumeCommand: Benchmark {
         }
     }
 
-    private struct Read: Sendable {
+    private struct ReadTotals: Sendable {
         var records = 0
         var bytes = 0
     }
 
     private func read(_ description: TopicDescription, _ client: MillraceClient) async throws
-        -> Read
+        -> ReadTotals
     {
         var configuration = ConsumerConfiguration()
         configuration.stopsAtEnd = true
-        configuration.reset = .earliest
+        configuration.autoOffsetReset = .earliest
         configuration.fetchBytes = fetchBytes
         configuration.prefetchBytes = 2 * fetchBytes
         configuration.rack = rack
@@ -130,7 +131,7 @@ struct BenchConsumeCommand: Benchmark {
             partitions: description.partitions.map {
                 ConsumerAssignment(topic: topic, partition: $0.partition)
             }, configuration: configuration)
-        var read = Read()
+        var read = ReadTotals()
         let limit = records ?? .max
         for try await records in consumer {
             try records.forEach { record in
@@ -144,11 +145,11 @@ struct BenchConsumeCommand: Benchmark {
     }
 
     /// Runs `body` while the process `pid`, if given, is paused 90% of the time.
-    private static func slowing<Result: Sendable>(
+    private static func withSlowProcess<Result: Sendable>(
         _ pid: Int32?, _ body: () async throws -> Result
     ) async throws -> Result {
         guard let pid else { return try await body() }
-        let slowing = Task {
+        let pauser = Task {
             // Always resume the process, however this task ends.
             defer { kill(pid, SIGCONT) }
             while !Task.isCancelled {
@@ -164,8 +165,8 @@ struct BenchConsumeCommand: Benchmark {
         } catch {
             result = .failure(error)
         }
-        slowing.cancel()
-        await slowing.value
+        pauser.cancel()
+        await pauser.value
         return try result.get()
     }
 }

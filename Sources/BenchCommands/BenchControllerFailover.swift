@@ -2,13 +2,12 @@ import CommandSupport
 import Essentials
 import Glibc
 import Millrace
-import Synchronization
 
 /// Repeatedly kills or pauses the active controller, and measures the time until a topic can be created.
 struct BenchControllerFailover {
     /// The result of one run.
     struct Run {
-        var victim: Int32
+        var failedController: Int32
         var time: Duration
         /// The active controller after the failover.
         var leader: Int32?
@@ -17,57 +16,57 @@ struct BenchControllerFailover {
 
     let admin: Admin
     let clusterJSON: String
-    let harm: BenchHarm
+    let fault: BenchFault
     let runs: Int
     /// The timeout of each step.
-    let patience: Duration
+    let timeout: Duration
 
     func run() async throws -> [Run] {
-        BenchHarm.listen()
+        BenchFault.installInterruptHandler()
         let prefix = "bench-failover-\(UInt32.random(in: 0 ... .max))-"
         // Open the connections first, so that the runs do not measure connection setup.
-        try await create(prefix + "before", within: patience)
+        try await create(prefix + "before", within: timeout)
         try? await admin.deleteTopic(prefix + "before")
-        var done: [Run] = []
+        var results: [Run] = []
         for number in 1...runs {
-            let run = try await once(prefix + "\(number)")
-            done.append(run)
+            let run = try await runOnce(prefix + "\(number)")
+            results.append(run)
             if runs > 1, isatty(STDERR_FILENO) == 1 {
                 printError(
-                    "run \(number) of \(runs): sent \(harm.name) to controller \(run.victim), topic created after "
+                    "run \(number) of \(runs): sent \(fault.name) to controller \(run.failedController), topic created after "
                         + "\(rounded(run.time.inMilliseconds, 1)) ms")
             }
         }
-        return done
+        return results
     }
 
-    private func once(_ topic: String) async throws -> Run {
+    private func runOnce(_ topic: String) async throws -> Run {
         let before = try await admin.describeQuorum()
-        guard let victim = before.leaderID else {
+        guard let failedController = before.leaderID else {
             throw CommandFailure("there is no active controller; see `millrace quorum status`")
         }
-        let pid = try BenchCluster.read(clusterJSON).pid(of: "controller", id: victim)
-        let start = try harm.strike(pid)
+        let pid = try BenchCluster.read(clusterJSON).pid(of: "controller", id: failedController)
+        let start = try fault.inject(pid)
         let created: Result<Void, any Error>
         do {
-            created = .success(try await create(topic, within: patience))
+            created = .success(try await create(topic, within: timeout))
         } catch {
             created = .failure(error)
         }
         let time = SystemClock.now - start
-        BenchHarm.relent()
+        BenchFault.resumePaused()
         do {
             try created.get()
         } catch {
             throw CommandFailure(
-                "topic creation did not succeed within \(patience.components.seconds) s: \(error)")
+                "topic creation did not succeed within \(timeout.components.seconds) s: \(error)")
         }
         let after = try? await admin.describeQuorum()
         try? await admin.deleteTopic(topic)
         // After a single run the process may stay down, so that its files can be inspected.
-        if runs > 1 || harm == .pause { try await awaitReturn(of: victim, killed: pid) }
+        if runs > 1 || fault == .pause { try await awaitCatchUp(of: failedController, killed: pid) }
         return Run(
-            victim: victim, time: time, leader: after?.leaderID,
+            failedController: failedController, time: time, leader: after?.leaderID,
             epoch: after?.leaderEpoch ?? before.leaderEpoch)
     }
 
@@ -77,9 +76,9 @@ struct BenchControllerFailover {
     }
 
     /// Waits until the failed controller is running again and has caught up with the leader.
-    private func awaitReturn(of id: Int32, killed pid: pid_t) async throws {
-        let end = SystemClock.now + patience
-        if harm != .pause {
+    private func awaitCatchUp(of id: Int32, killed pid: pid_t) async throws {
+        let end = SystemClock.now + timeout
+        if fault != .pause {
             try await BenchCluster.awaitRestart(
                 of: "controller", id: id, after: pid, in: clusterJSON, until: end)
         }
@@ -96,17 +95,17 @@ struct BenchControllerFailover {
             try await Task.sleep(for: .milliseconds(50))
         }
         throw CommandFailure(
-            "controller \(id) did not catch up within \(patience.components.seconds) s; see its log"
+            "controller \(id) did not catch up within \(timeout.components.seconds) s; see its log"
         )
     }
 }
 
 extension BenchControllerFailover {
-    func report(_ done: [Run]) -> BenchReport {
+    func report(_ results: [Run]) -> BenchReport {
         var report = BenchReport()
-        report.add("signal", "Signal", harm.name)
-        if done.count == 1, let run = done.first {
-            report.add("killed", "Killed", "controller-\(run.victim), active controller")
+        report.add("signal", "Signal", fault.name)
+        if results.count == 1, let run = results.first {
+            report.add("killed", "Killed", "controller-\(run.failedController), active controller")
             report.add(
                 "unavailableMs", "Topic created after", run.time.inMilliseconds, places: 1,
                 unit: " ms")
@@ -114,7 +113,7 @@ extension BenchControllerFailover {
             report.add("newEpoch", "New epoch", Int(run.epoch))
             return report
         }
-        report.add(done.map(\.time), "Topic created after")
+        report.add(results.map(\.time), "Topic created after")
         return report
     }
 }

@@ -68,7 +68,7 @@ struct BenchFailoverCommand: AsyncParsableCommand {
 
     func run() async throws {
         guard let file = cluster.clusterJSON else { return }
-        let harm: BenchHarm =
+        let fault: BenchFault =
             pause
             ? .pause
             : .signal(
@@ -77,8 +77,8 @@ struct BenchFailoverCommand: AsyncParsableCommand {
             switch role {
             case .broker:
                 let bench = BenchLeaderFailover(
-                    client: client, clusterJSON: file, harm: harm, runs: runs,
-                    partitions: partitions, rate: rate, patience: .seconds(timeout))
+                    client: client, clusterJSON: file, fault: fault, runs: runs,
+                    partitions: partitions, rate: rate, timeout: .seconds(timeout))
                 let outcome = try await bench.run()
                 bench.report(outcome).print(output.output)
                 guard outcome.missing == 0 else {
@@ -86,8 +86,8 @@ struct BenchFailoverCommand: AsyncParsableCommand {
                 }
             case .controller:
                 let bench = BenchControllerFailover(
-                    admin: Admin(client: client), clusterJSON: file, harm: harm, runs: runs,
-                    patience: .seconds(timeout))
+                    admin: Admin(client: client), clusterJSON: file, fault: fault, runs: runs,
+                    timeout: .seconds(timeout))
                 bench.report(try await bench.run()).print(output.output)
             }
         }

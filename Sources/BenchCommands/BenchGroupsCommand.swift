@@ -62,7 +62,7 @@ struct BenchGroupsCommand: AsyncParsableCommand {
         let joined = Atomic(0)
         var configuration = ConsumerConfiguration()
         configuration.autoCommitInterval = nil
-        configuration.onPartitionChange = { [waiting] consumer, change in
+        configuration.onRebalance = { [waiting] consumer, change in
             guard case .assigned(let partitions) = change else { return }
             if !waiting { consumer.pause(partitions) }
             joined.wrappingAdd(1, ordering: .relaxed)
@@ -94,7 +94,7 @@ struct BenchGroupsCommand: AsyncParsableCommand {
             "joinSeconds", "Time to join", (SystemClock.now - start).inMilliseconds / 1000,
             unit: " s")
 
-        let idle = BenchUsage.Start(processes)
+        let idle = BenchResourceUsage.Start(processes)
         try await Task.sleep(for: .seconds(seconds))
         let idleUsage = idle.end()
         for (role, used) in idleUsage.cluster {
@@ -102,7 +102,7 @@ struct BenchGroupsCommand: AsyncParsableCommand {
                 "idle\(role)CPUPercent", "Total \(role) CPU when idle",
                 100 * used / Double(seconds), unit: " % of a core")
         }
-        let busy = BenchUsage.Start(processes)
+        let busy = BenchResourceUsage.Start(processes)
         let latencies = try await commit(members.prefix(committers), topic.name)
         report.add(
             "commitsPerSecond", "Commits", Double(latencies.count) / Double(seconds), places: 0,

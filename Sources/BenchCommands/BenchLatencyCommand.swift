@@ -3,7 +3,6 @@ import CommandSupport
 import Essentials
 import Glibc
 import Millrace
-import NIOCore
 import Synchronization
 
 extension DurationHistogram {
@@ -64,7 +63,7 @@ struct BenchLatencyCommand: Benchmark {
         let processes = try cluster.cluster()
         return try await client.withClient { client in
             try await topic.withTopic(client) { topic in
-                let usage = BenchUsage.Start(processes)
+                let usage = BenchResourceUsage.Start(processes)
                 let (latencies, failed) =
                     endToEnd
                     ? try await measureEndToEnd(client, topic)

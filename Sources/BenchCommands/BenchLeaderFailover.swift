@@ -18,47 +18,48 @@ struct BenchLeaderFailover {
         /// The number of acknowledged records that are not in the log.
         var missing = 0
         /// The number of records that are in the log more than once.
-        var repeated = 0
+        var duplicates = 0
     }
 
     let client: MillraceClient
     let clusterJSON: String
-    let harm: BenchHarm
+    let fault: BenchFault
     let runs: Int
     let partitions: Int32
     /// Records per second.
     let rate: Int
     /// The timeout of each step.
-    let patience: Duration
+    let timeout: Duration
 
     private let topic = "bench-failover-\(UInt32.random(in: 0 ... .max))"
     private var admin: Admin { Admin(client: client) }
 
     init(
-        client: MillraceClient, clusterJSON: String, harm: BenchHarm, runs: Int, partitions: Int32,
-        rate: Int, patience: Duration
+        client: MillraceClient, clusterJSON: String, fault: BenchFault, runs: Int,
+        partitions: Int32,
+        rate: Int, timeout: Duration
     ) {
         self.client = client
         self.clusterJSON = clusterJSON
-        self.harm = harm
+        self.fault = fault
         self.runs = runs
         self.partitions = partitions
         self.rate = rate
-        self.patience = patience
+        self.timeout = timeout
     }
 
     func run() async throws -> Outcome {
-        BenchHarm.listen()
+        BenchFault.installInterruptHandler()
         _ = try await admin.createTopic(NewTopic(name: topic, partitions: partitions))
-        _ = try await admin.waitUntilLed(topic, partitions: Int(partitions))
-        let writes = Writes(partitions: Int(partitions))
+        _ = try await admin.waitForLeaders(topic, partitions: Int(partitions))
+        let writes = WriteTracker(partitions: Int(partitions))
         let producer = try Producer(client: client)
         try await producer.waitUntilReady(for: topic)
-        let sending = Task { try await send(by: producer, noting: writes) }
+        let sending = Task { try await send(by: producer, tracking: writes) }
         defer { sending.cancel() }
         var outcome = Outcome()
         for number in 1...runs {
-            let gap = try await once(producer, writes, isLast: number == runs)
+            let gap = try await runOnce(producer, writes, isLast: number == runs)
             outcome.gaps.append(gap)
             if runs > 1, isatty(STDERR_FILENO) == 1 {
                 printError(
@@ -69,57 +70,58 @@ struct BenchLeaderFailover {
         sending.cancel()
         _ = await sending.result
         await producer.close()
-        try await check(writes, &outcome)
+        try await verify(writes, &outcome)
         try? await admin.deleteTopic(topic)
         return outcome
     }
 
-    private func once(
-        _ producer: Producer, _ writes: Writes, isLast: Bool
+    private func runOnce(
+        _ producer: Producer, _ writes: WriteTracker, isLast: Bool
     ) async throws -> Duration {
-        let victim = try await gatherLeaders()
-        let pid = try BenchCluster.read(clusterJSON).pid(of: "broker", id: victim)
+        let failedBroker = try await consolidateLeaders()
+        let pid = try BenchCluster.read(clusterJSON).pid(of: "broker", id: failedBroker)
         // Write to every partition first, so that all connections are open.
         for partition in 0..<partitions { try await send(to: partition, by: producer, writes) }
         await producer.flush()
         try await Task.sleep(for: .milliseconds(500))
-        writes.forgetGaps()
-        _ = try harm.strike(pid)
-        defer { BenchHarm.relent() }
+        writes.resetLongestGap()
+        _ = try fault.inject(pid)
+        defer { BenchFault.resumePaused() }
         for partition in 0..<partitions { try await send(to: partition, by: producer, writes) }
-        let end = SystemClock.now + patience
+        let end = SystemClock.now + timeout
         while try await admin.describeTopic(topic).partitions.contains(where: { partition in
-            partition.leader == victim || partition.leader == nil
+            partition.leader == failedBroker || partition.leader == nil
         }) {
             guard SystemClock.now < end else {
                 throw CommandFailure(
-                    "broker \(victim) is still the leader after \(patience.components.seconds) s")
+                    "broker \(failedBroker) is still the leader after \(timeout.components.seconds) s"
+                )
             }
-            try await Task.sleep(for: pace)
+            try await Task.sleep(for: pollInterval)
         }
         await producer.flush()
         let gap = writes.longestGap
         // After the last run the process may stay down, so that its files can be inspected.
-        if harm != .pause, !isLast {
+        if fault != .pause, !isLast {
             try await BenchCluster.awaitRestart(
-                of: "broker", id: victim, after: pid, in: clusterJSON, until: end)
+                of: "broker", id: failedBroker, after: pid, in: clusterJSON, until: end)
         }
         return gap
     }
 
     /// The interval between topic descriptions, longer for many partitions so as not to slow down the producer.
-    private var pace: Duration { .milliseconds(max(20, Int(partitions) / 5)) }
+    private var pollInterval: Duration { .milliseconds(max(20, Int(partitions) / 5)) }
 
     /// Waits until all replicas are in sync, and moves all leaders to the broker that currently has the most.
-    private func gatherLeaders() async throws -> Int32 {
-        let end = SystemClock.now + patience
+    private func consolidateLeaders() async throws -> Int32 {
+        let end = SystemClock.now + timeout
         while SystemClock.now < end {
             let found = try await admin.describeTopic(topic).partitions
             let leaders = Dictionary(grouping: found.compactMap(\.leader)) { $0 }
-            let isWhole = found.allSatisfy {
+            let isHealthy = found.allSatisfy {
                 $0.leader != nil && $0.laggingReplicas.isEmpty && $0.targetReplicas.isEmpty
             }
-            if isWhole, let leader = leaders.max(by: { $0.value.count < $1.value.count })?.key {
+            if isHealthy, let leader = leaders.max(by: { $0.value.count < $1.value.count })?.key {
                 // Make the broker the preferred leader of every partition, so that it keeps the leadership.
                 let unordered = found.filter { $0.replicas.first != leader }
                 let elsewhere = found.filter { $0.leader != leader }
@@ -136,17 +138,17 @@ struct BenchLeaderFailover {
                         of: elsewhere.map { TopicPartition(topic: topic, partition: $0.partition) })
                 }
             }
-            try await Task.sleep(for: pace)
+            try await Task.sleep(for: pollInterval)
         }
         throw CommandFailure(
-            "the replicas of \(topic) were not all in sync within \(patience.components.seconds) s; "
+            "the replicas of \(topic) were not all in sync within \(timeout.components.seconds) s; "
                 + "more than one run needs `millrace dev --restart`")
     }
 
     // MARK: Records
 
     /// Tracks the sent records and their results, which arrive on the client's event loop.
-    private final class Writes: Sendable {
+    private final class WriteTracker: Sendable {
         private struct State {
             /// When each partition last acknowledged a write.
             var last: [MonotonicTime]
@@ -170,7 +172,7 @@ struct BenchLeaderFailover {
             }
         }
 
-        func ended(_ number: Int, in partition: Int32, sentAt: MonotonicTime, isSuccess: Bool) {
+        func complete(_ number: Int, in partition: Int32, sentAt: MonotonicTime, isSuccess: Bool) {
             let now = SystemClock.now
             state.withLock { state in
                 guard isSuccess else {
@@ -184,7 +186,7 @@ struct BenchLeaderFailover {
             }
         }
 
-        func forgetGaps() { state.withLock { $0.longestGap = .zero } }
+        func resetLongestGap() { state.withLock { $0.longestGap = .zero } }
 
         var longestGap: Duration { state.withLock { $0.longestGap } }
         var failed: Int { state.withLock { $0.failed } }
@@ -192,7 +194,7 @@ struct BenchLeaderFailover {
     }
 
     /// Sends records at a fixed rate until the task is cancelled.
-    private func send(by producer: Producer, noting writes: Writes) async throws {
+    private func send(by producer: Producer, tracking writes: WriteTracker) async throws {
         let interval = Duration.seconds(1) / rate
         var partition: Int32 = 0
         var due = ContinuousClock.now
@@ -205,24 +207,24 @@ struct BenchLeaderFailover {
     }
 
     private func send(
-        to partition: Int32, by producer: Producer, _ writes: Writes
+        to partition: Int32, by producer: Producer, _ writes: WriteTracker
     ) async throws {
         let number = writes.begin()
         let sentAt = SystemClock.now
         while true {
-            let isTaken = try withUnsafeBytes(of: UInt64(number).littleEndian) { value in
+            let isEnqueued = try withUnsafeBytes(of: UInt64(number).littleEndian) { value in
                 try producer.enqueue(topic: topic, partition: partition, value: value) { result in
                     let isSuccess = if case .success = result { true } else { false }
-                    writes.ended(number, in: partition, sentAt: sentAt, isSuccess: isSuccess)
+                    writes.complete(number, in: partition, sentAt: sentAt, isSuccess: isSuccess)
                 }
             }
-            if isTaken { return }
+            if isEnqueued { return }
             try await producer.waitUntilReady(for: topic)
         }
     }
 
     /// Reads the whole topic and compares it with the acknowledged records.
-    private func check(_ writes: Writes, _ outcome: inout Outcome) async throws {
+    private func verify(_ writes: WriteTracker, _ outcome: inout Outcome) async throws {
         let isAcknowledged = writes.isAcknowledged
         var counts = Array(repeating: 0, count: isAcknowledged.count)
         var configuration = ConsumerConfiguration()
@@ -246,20 +248,20 @@ struct BenchLeaderFailover {
         outcome.acknowledged = isAcknowledged.count(where: \.self)
         outcome.failed = writes.failed
         outcome.missing = zip(isAcknowledged, counts).count { $0 && $1 == 0 }
-        outcome.repeated = counts.count { $0 > 1 }
+        outcome.duplicates = counts.count { $0 > 1 }
     }
 }
 
 extension BenchLeaderFailover {
     func report(_ outcome: Outcome) -> BenchReport {
         var report = BenchReport()
-        report.add("signal", "Signal", harm.name)
+        report.add("signal", "Signal", fault.name)
         report.add("partitions", "Partitions", Int(partitions))
         report.add(outcome.gaps, "Write unavailability")
         report.add("acknowledged", "Acknowledged", outcome.acknowledged)
         report.add("failed", "Failed", outcome.failed)
         report.add("missing", "Acknowledged but lost", outcome.missing)
-        report.add("duplicates", "Duplicates", outcome.repeated)
+        report.add("duplicates", "Duplicates", outcome.duplicates)
         return report
     }
 }

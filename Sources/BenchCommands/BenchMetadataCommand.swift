@@ -46,15 +46,15 @@ struct BenchMetadataCommand: AsyncParsableCommand {
         report.add("partitions", "Partitions", partitions)
         report.add("brokers", "Brokers", brokers)
         report.add("partitionsPerTopic", "Partitions per topic", partitionsPerTopic)
-        var shape = MetadataBench.Shape(
+        var workload = MetadataBench.Workload(
             partitions: partitions, brokers: brokers, partitionsPerTopic: partitionsPerTopic,
-            ledByVictim: failedBrokerLeaders, changes: changes)
-        try MetadataBench(shape: shape).measureAll(into: &report)
+            failedBrokerLeaders: failedBrokerLeaders, changes: changes)
+        try MetadataBench(workload: workload).measureAll(into: &report)
         // Repeat with a tenth of the partitions, to show which times are independent of the size.
-        shape.partitions = max(100, partitions / 10)
-        shape.ledByVictim = min(failedBrokerLeaders, shape.partitions)
-        let small = try MetadataBench(shape: shape).measureSmallChanges()
-        report.add(small, partitions: shape.partitions, prefix: "small")
+        workload.partitions = max(100, partitions / 10)
+        workload.failedBrokerLeaders = min(failedBrokerLeaders, workload.partitions)
+        let small = try MetadataBench(workload: workload).measureSmallChanges()
+        report.add(small, partitions: workload.partitions, prefix: "small")
         report.print(output.output)
     }
 }

@@ -52,7 +52,7 @@ struct BenchQueueCommand: AsyncParsableCommand {
 
         var report = BenchReport()
         let start = SystemClock.now
-        try await work(records, of: topic, in: group, client) { _ in }
+        try await runWorkers(records, of: topic, in: group, client) { _ in }
         report.add(
             "recordsPerSecond", "Acquired and accepted",
             Double(records) * 1_000 / (SystemClock.now - start).inMilliseconds,
@@ -67,7 +67,7 @@ struct BenchQueueCommand: AsyncParsableCommand {
         }
         await producer.close()
         let lateness = Mutex(DurationHistogram.benchmark)
-        try await work(200, of: topic, in: group, client) { record in
+        try await runWorkers(200, of: topic, in: group, client) { record in
             guard let due = record.headers.first?.value.flatMap({ Int64(String(buffer: $0)) })
             else { return }
             lateness.withLock { $0.add(.milliseconds(SystemClock.unixMilliseconds - due)) }
@@ -78,18 +78,20 @@ struct BenchQueueCommand: AsyncParsableCommand {
     }
 
     /// Runs the workers until they have accepted `count` records.
-    private func work(
+    private func runWorkers(
         _ count: Int, of topic: String, in group: String, _ client: MillraceClient,
         _ handler: @escaping @Sendable (ConsumedRecord) -> Void
     ) async throws {
-        let all = (0..<workers).map { _ in Worker(client: client, group: group, topics: [topic]) }
+        let all = (0..<workers).map { _ in
+            ShareConsumer(client: client, group: group, topics: [topic])
+        }
         let done = Atomic(0)
         try await withThrowingTaskGroup(of: Void.self) { tasks in
             for worker in all {
                 tasks.addTask { @Sendable [batch] in
                     while done.load(ordering: .relaxed) < count {
                         let acquired = try await worker.acquire(
-                            upTo: batch, within: .milliseconds(100))
+                            maxRecords: batch, timeout: .milliseconds(100))
                         guard !acquired.isEmpty else { continue }
                         for next in acquired { handler(next.record) }
                         try await worker.acknowledge(acquired.map { ($0, .accept) })

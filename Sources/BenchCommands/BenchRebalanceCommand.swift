@@ -26,8 +26,8 @@ struct BenchRebalanceCommand: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     /// The group counts as stable after this long without an assignment change.
-    private static let quiet = Duration.seconds(3)
-    private static let patience = Duration.seconds(120)
+    private static let stabilityPeriod = Duration.seconds(3)
+    private static let timeout = Duration.seconds(120)
 
     func validate() throws {
         guard (1...10_000).contains(members) else {
@@ -46,32 +46,32 @@ struct BenchRebalanceCommand: AsyncParsableCommand {
     private func measure(_ topic: TopicDescription) async throws -> BenchReport {
         let count = topic.partitions.count
         let group = "bench-\(UInt32.random(in: 0 ... .max))"
-        let readers = Readers()
+        let tracker = AssignmentTracker()
         var clients: [MillraceClient] = []
         func join() throws {
             // Each member has its own connection, like a separate process.
             let client = try client.makeClient()
             clients.append(client)
-            try readers.join(client, group, topic.name, as: clients.count)
+            try tracker.join(client, group, topic.name, as: clients.count)
         }
         for _ in 0..<members { try join() }
-        try await readers.wait(Self.patience) { state, now in
-            state.readers.count == count && now - state.lastChange > Self.quiet
+        try await tracker.wait(Self.timeout) { state, now in
+            state.owners.count == count && now - state.lastChange > Self.stabilityPeriod
         }
 
-        let victim = members
-        let lost = readers.state.withLock { state in
+        let failedMember = members
+        let lost = tracker.state.withLock { state in
             state.moved = []
-            return state.readers.values.count { $0 == victim }
+            return state.owners.values.count { $0 == failedMember }
         }
         let start = SystemClock.now
         if kill { await clients.removeLast().close() } else { try join() }
-        try await readers.wait(Self.patience) { state, now in
-            state.readers.count == count && !state.moved.isEmpty
-                && now - state.lastChange > Self.quiet
+        try await tracker.wait(Self.timeout) { state, now in
+            state.owners.count == count && !state.moved.isEmpty
+                && now - state.lastChange > Self.stabilityPeriod
         }
-        let (end, moved) = readers.state.withLock { ($0.lastChange, $0.moved.count) }
-        await readers.close()
+        let (end, moved) = tracker.state.withLock { ($0.lastChange, $0.moved.count) }
+        await tracker.close()
         for client in clients { await client.close() }
 
         var report = BenchReport()
@@ -87,9 +87,9 @@ struct BenchRebalanceCommand: AsyncParsableCommand {
 }
 
 /// Tracks the owner of each partition, as reported by the members' callbacks.
-private final class Readers: Sendable {
+private final class AssignmentTracker: Sendable {
     struct State {
-        var readers: [Int32: Int] = [:]
+        var owners: [Int32: Int] = [:]
         /// The partitions that were assigned to a new owner.
         var moved: Set<Int32> = []
         var lastChange = SystemClock.now
@@ -100,25 +100,25 @@ private final class Readers: Sendable {
 
     func join(_ client: MillraceClient, _ group: String, _ topic: String, as member: Int) throws {
         var configuration = ConsumerConfiguration()
-        configuration.reset = .latest
-        configuration.onPartitionChange = { [weak self] _, change in self?.take(change, member) }
+        configuration.autoOffsetReset = .latest
+        configuration.onRebalance = { [weak self] _, change in self?.apply(change, member) }
         let consumer = try Consumer(
             client: client, group: group, topics: [topic], configuration: configuration)
         state.withLock { $0.consumers.append(consumer) }
     }
 
-    private func take(_ change: PartitionChange, _ member: Int) {
+    private func apply(_ change: RebalanceEvent, _ member: Int) {
         state.withLock { state in
             state.lastChange = SystemClock.now
             switch change {
             case .assigned(let partitions):
                 for partition in partitions {
-                    state.readers[partition.partition] = member
+                    state.owners[partition.partition] = member
                     state.moved.insert(partition.partition)
                 }
             case .revoked(let partitions), .lost(let partitions):
-                for partition in partitions where state.readers[partition.partition] == member {
-                    state.readers[partition.partition] = nil
+                for partition in partitions where state.owners[partition.partition] == member {
+                    state.owners[partition.partition] = nil
                 }
             }
         }
@@ -130,7 +130,7 @@ private final class Readers: Sendable {
         let end = SystemClock.now + limit
         while !state.withLock({ condition($0, SystemClock.now) }) {
             guard SystemClock.now < end else {
-                let count = state.withLock { $0.readers.count }
+                let count = state.withLock { $0.owners.count }
                 throw CommandFailure(
                     "the group did not stabilize within \(limit): \(count) partitions are assigned"
                 )

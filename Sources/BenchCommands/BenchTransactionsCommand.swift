@@ -55,12 +55,12 @@ struct BenchTransactionsCommand: AsyncParsableCommand {
 
         var (without, with, ratios) = ([Double](), [Double](), [Double]())
         for _ in 0..<rounds {
-            let bare = try await rate {
+            let plainRate = try await rate {
                 let count = try await repeating(for: .seconds(1)) { try await plain.submit(record) }
                 await plain.flush()
                 return count
             }
-            let wrapped = try await rate {
+            let transactionalRate = try await rate {
                 try await producer.transaction { transaction in
                     try await repeating(for: .milliseconds(intervalMs)) {
                         try await transaction.submit(record)
@@ -68,7 +68,8 @@ struct BenchTransactionsCommand: AsyncParsableCommand {
                 }
             }
             (without, with, ratios) = (
-                without + [bare], with + [wrapped], ratios + [wrapped / bare]
+                without + [plainRate], with + [transactionalRate],
+                ratios + [transactionalRate / plainRate]
             )
         }
         await plain.close()

@@ -11,12 +11,12 @@ import Storage
 
 /// Builds a metadata image of a given size through controller commands, and benchmarks operations on it.
 struct MetadataBench {
-    struct Shape {
+    struct Workload {
         var partitions: Int
         var brokers: Int
         var partitionsPerTopic: Int
         /// The number of partitions led by broker 1, which is fenced.
-        var ledByVictim: Int
+        var failedBrokerLeaders: Int
         /// The number of small changes of each kind.
         var changes: Int
     }
@@ -29,7 +29,7 @@ struct MetadataBench {
 
     private static let clusterID = "bench"
     private static let replicas = 3
-    private let shape: Shape
+    private let workload: Workload
     private let options = {
         var options = ControllerOptions(clusterID: MetadataBench.clusterID, controllers: [100_001])
         options.node.maxBrokerPartitions = Int(Int32.max)
@@ -37,8 +37,8 @@ struct MetadataBench {
     }()
     private var now = MonotonicTime.zero
 
-    init(shape: Shape) {
-        self.shape = shape
+    init(workload: Workload) {
+        self.workload = workload
     }
 
     // MARK: Benchmarks
@@ -54,12 +54,13 @@ struct MetadataBench {
         let bytes = Self.residentBytes() - before
         report.add("imageMB", "Image memory", Double(bytes) / 1e6, places: 1, unit: " MB")
         report.add(
-            "bytesPerPartition", "Memory per partition", Double(bytes) / Double(shape.partitions),
+            "bytesPerPartition", "Memory per partition",
+            Double(bytes) / Double(workload.partitions),
             places: 0, unit: " bytes")
         try measureTakeover(of: image, into: &report)
         try measureFencing(in: image, into: &report)
         report.add(
-            try smallChanges(in: state(image)), partitions: shape.partitions, prefix: "large")
+            try smallChanges(in: state(image)), partitions: workload.partitions, prefix: "large")
     }
 
     func measureSmallChanges() throws -> SmallChanges {
@@ -125,10 +126,12 @@ struct MetadataBench {
     /// Measures fencing a failed broker and electing new leaders, on the active controller and on a standby.
     private func measureFencing(in image: MetadataImage, into report: inout BenchReport) throws {
         var state = state(image)
-        guard let victim = image.brokers[1] else { return }
-        let led = image.leaderCount(of: victim.id)
+        guard let failedBroker = image.brokers[1] else { return }
+        let led = image.leaderCount(of: failedBroker.id)
         let deciding = Stopwatch()
-        guard let result = state.brokerGone(victim.id, epoch: victim.epoch) else { return }
+        guard let result = state.brokerGone(failedBroker.id, epoch: failedBroker.epoch) else {
+            return
+        }
         state.adopt(result)
         let decided = deciding.milliseconds
         let encoding = Stopwatch()
@@ -140,7 +143,7 @@ struct MetadataBench {
             try standby.apply(MetadataRecord(decoding: record), at: standby.nextOffset)
         }
         let applied = applying.milliseconds
-        guard standby == state.image, state.image.leaderCount(of: victim.id) == 0 else {
+        guard standby == state.image, state.image.leaderCount(of: failedBroker.id) == 0 else {
             throw CommandFailure(
                 "the standby's metadata image differs from the active controller's")
         }
@@ -157,20 +160,20 @@ struct MetadataBench {
     private func smallChanges(in state: ControllerState) throws -> SmallChanges {
         var state = state
         var standby = state.image
-        let topics = standby.topics.values.prefix(max(1, shape.changes / 100)).map(\.id)
+        let topics = standby.topics.values.prefix(max(1, workload.changes / 100)).map(\.id)
         let altering = Stopwatch()
-        for index in 0..<shape.changes {
+        for index in 0..<workload.changes {
             let id = TopicPartition(topic: topics[index % topics.count], partition: 0)
             try commit(try alterISR(of: id, in: state), to: &state, and: &standby)
         }
         let altered = altering.milliseconds
         let creating = Stopwatch()
-        for index in 0..<shape.changes {
+        for index in 0..<workload.changes {
             let topic = NewTopic(
                 name: "small-\(index)", partitions: 1, replicationFactor: Self.replicas)
             try commit(try state.createTopic(topic), to: &state, and: &standby)
         }
-        let count = Double(shape.changes)
+        let count = Double(workload.changes)
         return SmallChanges(
             alterISR: altered * 1_000 / count, createTopic: creating.milliseconds * 1_000 / count)
     }
@@ -211,7 +214,7 @@ struct MetadataBench {
         var state = ControllerState(
             image: MetadataImage(), options: options, now: now, generator: SeededGenerator(seed: 1))
         state.adopt(state.takeOver())
-        for number in 1...shape.brokers {
+        for number in 1...workload.brokers {
             let id = NodeID(Int32(number))
             let registration = try state.registerBroker(
                 RegistrationRequest(
@@ -227,22 +230,22 @@ struct MetadataBench {
                     appliedOffset: state.image.nextOffset), now: now)
             state.adopt(heartbeat)
         }
-        var made = 0
-        while made < shape.partitions {
-            let count = min(shape.partitionsPerTopic, shape.partitions - made)
-            let assignments = (made..<(made + count)).map(assignment)
-            let topic = NewTopic(name: "topic-\(made)", assignments: assignments)
+        var created = 0
+        while created < workload.partitions {
+            let count = min(workload.partitionsPerTopic, workload.partitions - created)
+            let assignments = (created..<(created + count)).map(assignment)
+            let topic = NewTopic(name: "topic-\(created)", assignments: assignments)
             state.adopt(try state.createTopic(topic))
-            made += count
+            created += count
         }
         return state
     }
 
     /// Assigns the first partitions to broker 1 as leader, and the rest round-robin to the other brokers.
     private func assignment(_ partition: Int) -> [NodeID] {
-        let others = shape.brokers - 1
+        let others = workload.brokers - 1
         let other = { (index: Int) in NodeID(Int32(2 + index % others)) }
-        guard partition >= shape.ledByVictim else {
+        guard partition >= workload.failedBrokerLeaders else {
             return [1, other(partition), other(partition + 1)]
         }
         return (0..<min(Self.replicas, others)).map { other(partition + $0) }

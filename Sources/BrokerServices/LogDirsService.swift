@@ -22,7 +22,10 @@ package struct LogDirsService: Sendable {
     package let replicas: ReplicaManager
     package var authorizer = Authorizer()
 
-    package init(local: NodeID, metadata: BrokerMetadata, replicas: ReplicaManager, authorizer: Authorizer = Authorizer()) {
+    package init(
+        local: NodeID, metadata: BrokerMetadata, replicas: ReplicaManager,
+        authorizer: Authorizer = Authorizer()
+    ) {
         self.local = local
         self.metadata = metadata
         self.replicas = replicas
@@ -30,7 +33,9 @@ package struct LogDirsService: Sendable {
     }
 
     /// Returns whether the caller may perform the operation, and fails the call if not.
-    private func admit<Answer>(_ call: ServiceCall<Answer>, to operation: AdminOperation) -> Bool {
+    private func admit<Response>(_ call: ServiceCall<Response>, to operation: AdminOperation)
+        -> Bool
+    {
         do throws(Failure) {
             try authorizer.require(operation, of: call.caller)
             return true
@@ -43,13 +48,13 @@ package struct LogDirsService: Sendable {
     // MARK: Moving
 
     /// Starts moving logs, and returns the error of each move, if any; a `bytesPerSecond` of 0 means no limit.
-    package func begin(_ moves: [Move], bytesPerSecond: Int, for caller: Caller) throws(Failure)
+    package func start(_ moves: [Move], bytesPerSecond: Int, for caller: Caller) throws(Failure)
         -> [Failure?]
     {
         try authorizer.require(.alterCluster, of: caller)
         return moves.map { move in
             do throws(Failure) {
-                try begin(move, bytesPerSecond: bytesPerSecond)
+                try start(move, bytesPerSecond: bytesPerSecond)
                 return nil
             } catch {
                 return error
@@ -57,7 +62,7 @@ package struct LogDirsService: Sendable {
         }
     }
 
-    private func begin(_ move: Move, bytesPerSecond: Int) throws(Failure) {
+    private func start(_ move: Move, bytesPerSecond: Int) throws(Failure) {
         let (topic, partition) = (move.partition.topic, move.partition.partition)
         guard let replica = replicas.replica(topic: topic, partition: partition) else {
             throw Failure(
@@ -128,8 +133,8 @@ package struct LogDirsService: Sendable {
         }
         EventLoopFuture.whenAllSucceed(logs, on: call.eventLoop).whenComplete { result in
             switch result {
-            case .success(let shares):
-                let logs = shares.flatMap { $0 } + copies(of: topics)
+            case .success(let perShard):
+                let logs = perShard.flatMap { $0 } + copies(of: topics)
                 // Describing strays reads the disks, so it runs on a storage thread.
                 replicas.onPool { call.succeed(describe(logs, topics, status)) }
             case .failure(let error):
@@ -228,7 +233,7 @@ package struct LogDescription: Sendable {
     package struct Compaction: Sendable {
         package var firstDirtyOffset: Offset
         /// The backlog at the cleaner's last scan.
-        package var need: CompactionNeed?
+        package var backlog: CompactionBacklog?
         /// The progress of a running compaction, from 0 to 1.
         package var progress: Double?
     }
@@ -254,7 +259,7 @@ extension Replica {
                     isAheadOfMetadata: isAheadOfMetadata,
                     compaction: settings.compaction.map { _ in
                         LogDescription.Compaction(
-                            firstDirtyOffset: log.firstDirtyOffset, need: status.needs[id],
+                            firstDirtyOffset: log.firstDirtyOffset, backlog: status.backlogs[id],
                             progress: status.running[id])
                     })))
     }

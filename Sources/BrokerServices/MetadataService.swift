@@ -12,26 +12,30 @@ package struct MetadataService: Sendable {
     package let authorizer: Authorizer
     /// The last known active controller.
     package let controller: @Sendable () async -> NodeID?
-    package let standing: @Sendable () -> BrokerStanding
+    package let brokerStatus: @Sendable () -> BrokerSessionStatus
 
-    package init(clusterID: String, local: NodeID, metadata: BrokerMetadata, authorizer: Authorizer, controller: @escaping @Sendable () async -> NodeID?, standing: @escaping @Sendable () -> BrokerStanding) {
+    package init(
+        clusterID: String, local: NodeID, metadata: BrokerMetadata, authorizer: Authorizer,
+        controller: @escaping @Sendable () async -> NodeID?,
+        brokerStatus: @escaping @Sendable () -> BrokerSessionStatus
+    ) {
         self.clusterID = clusterID
         self.local = local
         self.metadata = metadata
         self.authorizer = authorizer
         self.controller = controller
-        self.standing = standing
+        self.brokerStatus = brokerStatus
     }
 
     /// Describes the brokers and the named topics, or all topics if `topics` is `nil`.
     package func describe(topics: [String]?, for caller: Caller) async -> ClusterDescription {
         let image = metadata.current
-        let standing = standing()
+        let brokerStatus = brokerStatus()
         // A fenced broker may not know any topic yet, so it always reports stale metadata.
-        let unconfirmed = standing.unconfirmedMilliseconds
+        let staleness = brokerStatus.stalenessMilliseconds
         var description = ClusterDescription(
             clusterID: clusterID, controller: await controller(),
-            unconfirmedMilliseconds: standing.isFenced ? max(1, unconfirmed) : unconfirmed,
+            stalenessMilliseconds: brokerStatus.isFenced ? max(1, staleness) : staleness,
             brokers: image.servingBrokers(for: caller))
         if let topics {
             for name in topics.withoutRepetition(by: { $0 }) {
@@ -58,7 +62,9 @@ package struct MetadataService: Sendable {
         try authorizer.topic(reference, in: image, for: .describe, of: caller)
     }
 
-    package func visibility(for caller: Caller) -> Visibility { Visibility(authorizer, for: caller) }
+    package func visibility(for caller: Caller) -> Visibility {
+        Visibility(authorizer, for: caller)
+    }
 
     /// The topics that the caller may describe (X8), sorted by name.
     package func visibleTopics(in image: MetadataImage, for caller: Caller) -> [TopicImage] {
@@ -79,7 +85,7 @@ package struct ClusterDescription: Sendable {
     package var clusterID: String
     package var controller: NodeID?
     /// The time since a controller last confirmed this broker; 0 within the session timeout.
-    package var unconfirmedMilliseconds: Int64
+    package var stalenessMilliseconds: Int64
     /// The unfenced brokers, sorted by id.
     package var brokers: [BrokerRegistration]
     /// `topic` is `nil` if it does not exist or is in `denials`.

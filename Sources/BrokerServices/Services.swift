@@ -11,9 +11,13 @@ package struct Services: Sendable {
     package var groups: GroupService
     package var transactions: TransactionService
     package var markers: MarkerRoute
-    package var queues: ShareGroupService
+    package var shareGroups: ShareGroupService
 
-    package init(metadata: MetadataService, partitions: PartitionService, cluster: ClusterService, logDirs: LogDirsService, replicaFetches: ReplicaFetchService, groups: GroupService, transactions: TransactionService, markers: MarkerRoute, queues: ShareGroupService) {
+    package init(
+        metadata: MetadataService, partitions: PartitionService, cluster: ClusterService,
+        logDirs: LogDirsService, replicaFetches: ReplicaFetchService, groups: GroupService,
+        transactions: TransactionService, markers: MarkerRoute, shareGroups: ShareGroupService
+    ) {
         self.metadata = metadata
         self.partitions = partitions
         self.cluster = cluster
@@ -22,6 +26,6 @@ package struct Services: Sendable {
         self.groups = groups
         self.transactions = transactions
         self.markers = markers
-        self.queues = queues
+        self.shareGroups = shareGroups
     }
 }

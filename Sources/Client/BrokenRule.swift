@@ -10,14 +10,14 @@ enum BrokenRule: String {
     case readWithoutLease
 
     #if DEBUG
-        private static let planted = getenv("MILLRACE_TEST_BROKEN_RULE").flatMap {
+        private static let enabled = getenv("MILLRACE_TEST_BROKEN_RULE").flatMap {
             BrokenRule(rawValue: String(cString: $0))
         }
     #endif
 
-    var isBroken: Bool {
+    var isEnabled: Bool {
         #if DEBUG
-            self == Self.planted
+            self == Self.enabled
         #else
             false
         #endif

@@ -9,7 +9,7 @@ extension ClientCore {
     /// The time is measured every two seconds for as long as this method is being called.
     func latency(to address: BrokerAddress) -> Duration? {
         let connection = connection(to: address)
-        connection.confirmContact(within: .init(ContactPace.usual))
+        connection.confirmContact(within: .init(KeepAlivePolicy.normal))
         guard let delay = connection.contactDelay else {
             connect(connection)
             return nil

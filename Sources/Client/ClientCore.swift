@@ -11,14 +11,16 @@ protocol ClientObserver: AnyObject {
     /// Called once, as the last event.
     func clientClosed()
     /// Returns the leaders in use that may have been replaced.
-    func leaderDoubts(now: NIODeadline) -> [(reason: LeaderDoubt, leader: BrokerAddress?)]
+    func suspectLeaders(now: NIODeadline) -> [(reason: LeaderSuspicion, leader: BrokerAddress?)]
     /// Called every half second.
-    func timePassed(now: NIODeadline)
+    func tick(now: NIODeadline)
 }
 
 extension ClientObserver {
-    func timePassed(now: NIODeadline) {}
-    func leaderDoubts(now: NIODeadline) -> [(reason: LeaderDoubt, leader: BrokerAddress?)] { [] }
+    func tick(now: NIODeadline) {}
+    func suspectLeaders(now: NIODeadline) -> [(reason: LeaderSuspicion, leader: BrokerAddress?)] {
+        []
+    }
 }
 
 /// The connections and metadata that a client's producers, consumers and admins share.
@@ -38,8 +40,8 @@ final class ClientCore: @unchecked Sendable {
     private(set) var metadata = ClusterMetadata()
     private var connections: [ConnectionKey: RPCClient] = [:]
     /// When each address last failed or returned stale metadata.
-    private var lastDoubts: [BrokerAddress: NIODeadline] = [:]
-    private var wantedTopics: Set<String> = []
+    private var suspectedAt: [BrokerAddress: NIODeadline] = [:]
+    private var topicsInUse: Set<String> = []
     private var refreshedAt: NIODeadline?
     /// The metadata refresh in progress, and its waiters.
     private var refreshing: (round: MetadataRound, waiters: [RefreshHandler])?
@@ -50,9 +52,9 @@ final class ClientCore: @unchecked Sendable {
     /// The last completed refresh.
     private(set) var lastRound = MetadataRound()
     private var observers: [ObjectIdentifier: any ClientObserver] = [:]
-    private var watch: RepeatedTask?
-    private var leaderWatch = LeaderWatch()
-    private var looksSinceTurn = 0
+    private var timer: RepeatedTask?
+    private var staleLeaderDetector = StaleLeaderDetector()
+    private var ticksSinceLeaderCheck = 0
 
     init(configuration: MillraceClient.Configuration, eventLoop: any EventLoop) {
         self.configuration = configuration
@@ -88,12 +90,12 @@ final class ClientCore: @unchecked Sendable {
     ) async throws(MillraceError) -> Success {
         try await OneShot<Result<Success, MillraceError>>.value(whenCancelled: .failure(cancelled))
         {
-            shot in
+            promise in
             eventLoop.execute {
                 if self.isClosed {
-                    shot.give(.failure(.closed))
+                    promise.resolve(.failure(.closed))
                 } else {
-                    body { shot.give($0) }
+                    body { promise.resolve($0) }
                 }
             }
         }.get()
@@ -103,7 +105,7 @@ final class ClientCore: @unchecked Sendable {
     func close() {
         guard !hasClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
         eventLoop.execute {
-            self.watch?.cancel()
+            self.timer?.cancel()
             let observers = self.observers.values
             self.observers = [:]
             for observer in observers { observer.clientClosed() }
@@ -116,7 +118,7 @@ final class ClientCore: @unchecked Sendable {
     // MARK: Connections
 
     enum ConnectionUse: Hashable {
-        case everything
+        case general
         /// A dedicated connection for group membership streams, which the broker closes after an idle session timeout.
         case members(session: Duration)
     }
@@ -130,7 +132,7 @@ final class ClientCore: @unchecked Sendable {
     ///
     /// The connection's own reconnect backoff is reset, because the callers already back off between attempts.
     func connection(
-        to address: BrokerAddress, for use: ConnectionUse = .everything
+        to address: BrokerAddress, for use: ConnectionUse = .general
     ) -> RPCClient {
         eventLoop.preconditionInEventLoop()
         let key = ConnectionKey(address: address, use: use)
@@ -150,7 +152,7 @@ final class ClientCore: @unchecked Sendable {
     }
 
     /// Closes an unresponsive connection and fails its requests; the next request reconnects.
-    func giveUp(_ connection: RPCClient) {
+    func disconnect(_ connection: RPCClient) {
         if let key = connections.first(where: { $0.value === connection })?.key {
             connections[key] = nil
         }
@@ -158,15 +160,15 @@ final class ClientCore: @unchecked Sendable {
     }
 
     /// Moves a broker that failed, is unresponsive or has stale metadata to the end of `candidates`.
-    func doubt(_ address: BrokerAddress) {
-        lastDoubts[address] = now
+    func markSuspect(_ address: BrokerAddress) {
+        suspectedAt[address] = now
     }
 
     /// Returns all known addresses: first those that were never suspect, then the least recently suspect.
     func candidates() -> [BrokerAddress] {
         let addresses = Set(metadata.brokers.values).union(configuration.bootstrap)
         return addresses.shuffled().sorted {
-            (lastDoubts[$0] ?? .uptimeNanoseconds(0)) < (lastDoubts[$1] ?? .uptimeNanoseconds(0))
+            (suspectedAt[$0] ?? .uptimeNanoseconds(0)) < (suspectedAt[$1] ?? .uptimeNanoseconds(0))
         }
     }
 
@@ -176,55 +178,56 @@ final class ClientCore: @unchecked Sendable {
     func observe(_ observer: any ClientObserver) {
         if isClosed { return observer.clientClosed() }
         observers[ObjectIdentifier(observer)] = observer
-        keepWatch()
+        startTimer()
     }
 
-    private func keepWatch() {
-        guard watch == nil, !isClosed else { return }
-        watch = eventLoop.scheduleRepeatedTask(
-            initialDelay: LeaderWatch.interval, delay: LeaderWatch.interval
-        ) { [weak self] _ in self?.look() }
+    private func startTimer() {
+        guard timer == nil, !isClosed else { return }
+        timer = eventLoop.scheduleRepeatedTask(
+            initialDelay: StaleLeaderDetector.interval, delay: StaleLeaderDetector.interval
+        ) { [weak self] _ in self?.checkMetadata() }
     }
 
     func stopObserving(_ observer: any ClientObserver) {
         observers[ObjectIdentifier(observer)] = nil
     }
 
-    func want(_ topic: String) {
-        wantedTopics.insert(topic)
-        keepWatch()
+    func addTopic(_ topic: String) {
+        topicsInUse.insert(topic)
+        startTimer()
     }
 
     /// Refreshes the metadata if it is too old or a leader is suspect.
     ///
     /// A stalled or partitioned leader cannot report that it has been replaced, so other brokers must be queried.
-    private func look() {
+    private func checkMetadata() {
         let now = now
-        for observer in observers.values { observer.timePassed(now: now) }
-        let isInDoubt = hasTurn(now: now) && isAnyLeaderInDoubt(now: now)
+        for observer in observers.values { observer.tick(now: now) }
+        let isSuspect = isLeaderCheckDue(now: now) && isAnyLeaderSuspect(now: now)
         let maxAge = TimeAmount(configuration.metadataMaxAge)
-        if isInDoubt || refreshedAt.map({ now - $0 > maxAge }) ?? false { refresh { _ in } }
+        if isSuspect || refreshedAt.map({ now - $0 > maxAge }) ?? false { refresh { _ in } }
     }
 
     /// Returns whether to poll the observers for suspect leaders on this tick.
     ///
     /// The interval grows with the number of observers, unless a broker is unresponsive.
-    private func hasTurn(now: NIODeadline) -> Bool {
-        looksSinceTurn += 1
+    private func isLeaderCheckDue(now: NIODeadline) -> Bool {
+        ticksSinceLeaderCheck += 1
         let isBrokerSilent = connections.values.contains { connection in
-            connection.silentSince.map { $0 < now - LeaderWatch.patience } ?? false
+            connection.silentSince.map { $0 < now - StaleLeaderDetector.responseTimeout } ?? false
         }
-        guard isBrokerSilent || looksSinceTurn * 500 > observers.count else { return false }
-        looksSinceTurn = 0
+        guard isBrokerSilent || ticksSinceLeaderCheck * 500 > observers.count else { return false }
+        ticksSinceLeaderCheck = 0
         return true
     }
 
-    private func isAnyLeaderInDoubt(now: NIODeadline) -> Bool {
-        let doubts = observers.values.flatMap { $0.leaderDoubts(now: now) }
-        guard leaderWatch.shouldAsk(because: doubts.map { $0.reason }.max(), now: now) else {
+    private func isAnyLeaderSuspect(now: NIODeadline) -> Bool {
+        let suspects = observers.values.flatMap { $0.suspectLeaders(now: now) }
+        guard staleLeaderDetector.shouldRefresh(because: suspects.map { $0.reason }.max(), now: now)
+        else {
             return false
         }
-        for leader in Set(doubts.compactMap { $0.leader }) { doubt(leader) }
+        for leader in Set(suspects.compactMap { $0.leader }) { markSuspect(leader) }
         return true
     }
 
@@ -240,23 +243,23 @@ final class ClientCore: @unchecked Sendable {
     /// Polls the metadata at short intervals until a failed leader has been replaced.
     ///
     /// One polling loop serves all partitions. Each partition also retries on its own, with a steeper backoff.
-    func seekSuccessors(of leader: BrokerAddress?) {
+    func discoverNewLeaders(of leader: BrokerAddress?) {
         guard let leader else { return refresh { _ in } }
-        let isSeeking = !lostLeaders.isEmpty
+        let isPolling = !lostLeaders.isEmpty
         lostLeaders.insert(leader)
-        if !isSeeking { seek(attempt: 1) }
+        if !isPolling { pollForNewLeaders(attempt: 1) }
     }
 
-    private func seek(attempt: Int) {
+    private func pollForNewLeaders(attempt: Int) {
         refresh { error in
-            self.lostLeaders = self.lostLeaders.filter { self.metadata.leadsAnything($0) }
+            self.lostLeaders = self.lostLeaders.filter { self.metadata.isLeaderOfAnyPartition($0) }
             guard error != .closed, attempt < Self.maxAttempts, !self.lostLeaders.isEmpty else {
                 self.lostLeaders = []
                 return
             }
             // Back off linearly: the new leader is usually known within tens of milliseconds.
             let pause = TimeAmount.microseconds(Int64.random(in: 1_600...2_000) * Int64(attempt))
-            self.eventLoop.scheduleTask(in: pause) { self.seek(attempt: attempt + 1) }
+            self.eventLoop.scheduleTask(in: pause) { self.pollForNewLeaders(attempt: attempt + 1) }
         }
     }
 
@@ -268,21 +271,21 @@ final class ClientCore: @unchecked Sendable {
         refreshing = (MetadataRound(number: lastRound.number + 1), nextWaiters)
         nextWaiters = []
         var request = WireMetadataRequest()
-        request.topics = wantedTopics.sorted()
-        request.brokersOnly = wantedTopics.isEmpty
+        request.topics = topicsInUse.sorted()
+        request.brokersOnly = topicsInUse.isEmpty
         do throws(Failure) {
-            ask(try ByteBuffer.encoding(request), lastError: nil)
+            sendMetadataRequests(try ByteBuffer.encoding(request), lastError: nil)
         } catch {
             finishRefresh(with: MillraceError(error))
         }
     }
 
     /// Queries the next brokers of this round, or ends the refresh if none remain.
-    private func ask(_ request: ByteBuffer, lastError: Failure?) {
-        guard let round = refreshing?.round, round.isOver else { return }
+    private func sendMetadataRequests(_ request: ByteBuffer, lastError: Failure?) {
+        guard let round = refreshing?.round, round.isComplete else { return }
         let addresses = refreshing?.round.next(of: candidates()) ?? []
         guard !addresses.isEmpty else {
-            return finishRefresh(with: round.answered.isEmpty ? unreachable(lastError) : nil)
+            return finishRefresh(with: round.responded.isEmpty ? unreachable(lastError) : nil)
         }
         // The timeout is short, so that a stalled broker does not delay the refresh.
         let timeout = min(configuration.requestTimeout, .seconds(1))
@@ -293,27 +296,27 @@ final class ClientCore: @unchecked Sendable {
                 let isLate = self.refreshing?.round.number != round.number
                 var lastError = lastError
                 do throws(Failure) {
-                    let answer = try result.get().decoding(WireMetadataResponse.self)
-                    let isConfirmed = answer.unconfirmedMs == 0
+                    let response = try result.get().decoding(WireMetadataResponse.self)
+                    let isConfirmed = response.stalenessMs == 0
                     if !isLate {
-                        self.refreshing?.round.answered(address, isConfirmed: isConfirmed)
+                        self.refreshing?.round.recordResponse(address, isConfirmed: isConfirmed)
                     }
-                    self.take(answer, from: address, isConfirmed: isConfirmed)
+                    self.apply(response, from: address, isConfirmed: isConfirmed)
                 } catch {
-                    if !isLate { self.refreshing?.round.failed() }
-                    self.doubt(address)
+                    if !isLate { self.refreshing?.round.recordFailure() }
+                    self.markSuspect(address)
                     lastError = error
                 }
-                if !isLate { self.ask(request, lastError: lastError) }
+                if !isLate { self.sendMetadataRequests(request, lastError: lastError) }
             }
         }
     }
 
-    private func take(
-        _ answer: WireMetadataResponse, from address: BrokerAddress, isConfirmed: Bool
+    private func apply(
+        _ response: WireMetadataResponse, from address: BrokerAddress, isConfirmed: Bool
     ) {
-        if isConfirmed { lastDoubts[address] = nil } else { doubt(address) }
-        metadata.merge(answer)
+        if isConfirmed { suspectedAt[address] = nil } else { markSuspect(address) }
+        metadata.merge(response)
         refreshedAt = now
         for observer in observers.values { observer.metadataChanged() }
     }
@@ -321,9 +324,9 @@ final class ClientCore: @unchecked Sendable {
     /// Applies the leader hint in `error`, and returns whether it was newer than the known leader.
     ///
     /// Observers are not notified: thousands of partitions may fail over at once, and each gets its own error.
-    func learnsLeader(from error: Failure, of partition: Int32, in topic: String) -> Bool {
+    func updateLeader(from error: Failure, of partition: Int32, in topic: String) -> Bool {
         guard let leader = error.currentLeader else { return false }
-        return metadata.learn(leader, of: partition, in: topic)
+        return metadata.updateLeader(leader, of: partition, in: topic)
     }
 
     private func finishRefresh(with error: MillraceError?) {

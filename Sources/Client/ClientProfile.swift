@@ -9,7 +9,7 @@ package struct ClientProfile: Sendable {
         case bootstrap = "bootstrap.servers"
         case clientID = "client.id"
         case securityProtocol = "security.protocol"
-        case authorities = "ssl.ca.location"
+        case caFile = "ssl.ca.location"
         case certificate = "ssl.certificate.location"
         case key = "ssl.key.location"
         /// Ignored, but accepted so that kcat can use the same file.
@@ -25,7 +25,7 @@ package struct ClientProfile: Sendable {
     /// - Parameter path: `nil` for an empty profile.
     package init(path: String?) throws(MillraceError) {
         guard let path else { return }
-        for entry in try Self.explaining({
+        for entry in try Self.mappingErrors({
             try PropertiesFile.parse(try readFile(path), path: path)
         }) {
             guard let key = Key(rawValue: entry.key) else {
@@ -46,20 +46,20 @@ package struct ClientProfile: Sendable {
         }
         if try usesTLS() {
             configuration.security = try ClientSecurity(
-                authorities: values[.authorities], certificate: values[.certificate],
-                key: values[.key],
-                signIn: try signIn())
+                caFile: values[.caFile], certificateFile: values[.certificate],
+                keyFile: values[.key],
+                authentication: try authentication())
         }
-        if let secret = try Self.explaining({ try values[.secretFile].map(ClusterSecrets.read) })?
-            .first
-        {
-            configuration.security.actAsNode(secret: secret)
+        if let secret = try Self.mappingErrors({ try values[.secretFile].map(ClusterSecrets.read) }
+        )?
+        .first {
+            configuration.security.authenticateAsNode(secret: secret)
         }
         return configuration
     }
 
     private func usesTLS() throws(MillraceError) -> Bool {
-        let needsTLS = [Key.authorities, .certificate, .key, .user, .tokenFile].contains {
+        let needsTLS = [Key.caFile, .certificate, .key, .user, .tokenFile].contains {
             values[$0] != nil
         }
         guard let name = values[.securityProtocol] else { return needsTLS }
@@ -73,9 +73,9 @@ package struct ClientProfile: Sendable {
         return chosen.usesTLS
     }
 
-    private func signIn() throws(MillraceError) -> ClientSecurity.SignIn? {
+    private func authentication() throws(MillraceError) -> ClientSecurity.Authentication? {
         if let path = values[.tokenFile] {
-            let file = try Self.explaining { try TokenFile(path) }
+            let file = try Self.mappingErrors { try TokenFile(path) }
             return .token { file.token }
         }
         guard let user = values[.user] else { return nil }
@@ -87,7 +87,8 @@ package struct ClientProfile: Sendable {
         return .password(user: user, password)
     }
 
-    private static func explaining<Value>(_ body: () throws -> Value) throws(MillraceError) -> Value
+    private static func mappingErrors<Value>(_ body: () throws -> Value) throws(MillraceError)
+        -> Value
     {
         do { return try body() } catch { throw .invalidArgument("\(error)") }
     }

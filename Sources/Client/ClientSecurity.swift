@@ -11,14 +11,14 @@ import RPC
 /// ```
 public struct ClientSecurity: Sendable {
     /// The credentials sent with each request; without them, the client is identified by its certificate or anonymous.
-    public enum SignIn: Sendable {
+    public enum Authentication: Sendable {
         case password(user: String, String)
         /// A bearer token, supplied for each request by a closure that must not block.
         case token(@Sendable () -> String)
     }
 
     /// No encryption and no authentication.
-    public static let plain = ClientSecurity(CallCredentials())
+    public static let plaintext = ClientSecurity(CallCredentials())
 
     private(set) var credentials: CallCredentials
 
@@ -32,14 +32,14 @@ public struct ClientSecurity: Sendable {
     ///   - certificateFile: The client certificate for mutual TLS, with `keyFile`.
     /// - Throws: `INVALID_CONFIG` if a file is unreadable or invalid.
     public init(
-        authorities: String? = nil, certificate: String? = nil, key: String? = nil,
-        signIn: SignIn? = nil
+        caFile: String? = nil, certificateFile: String? = nil, keyFile: String? = nil,
+        authentication: Authentication? = nil
     ) throws(MillraceError) {
         credentials = CallCredentials()
         do {
             let context = try TLSContext(
-                .client(protocol: "h2"), authorities: authorities, certificate: certificate,
-                key: key)
+                .client(protocol: "h2"), caFile: caFile, certificate: certificateFile,
+                key: keyFile)
             credentials.tls = {
                 // During a rotation the files may not match; keep the previous ones then.
                 _ = try? context.reload()
@@ -48,7 +48,7 @@ public struct ClientSecurity: Sendable {
         } catch {
             throw MillraceError(error)
         }
-        switch signIn {
+        switch authentication {
         case .password(let user, let password)?:
             let header = "Basic " + Data("\(user):\(password)".utf8).base64EncodedString()
             credentials.authorization = { header }
@@ -58,5 +58,7 @@ public struct ClientSecurity: Sendable {
     }
 
     /// Authenticates with the cluster secret, which grants all permissions.
-    mutating func actAsNode(secret: String) { credentials.authorization = { "Node " + secret } }
+    mutating func authenticateAsNode(secret: String) {
+        credentials.authorization = { "Node " + secret }
+    }
 }

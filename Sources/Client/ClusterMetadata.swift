@@ -23,17 +23,17 @@ struct ClusterMetadata: Sendable {
     /// The error name of each topic that failed in the last response.
     private(set) var topicErrors: [String: String] = [:]
     /// The authorization error of each topic that was denied in the last response.
-    private(set) var denials: [String: MillraceError] = [:]
+    private(set) var authorizationErrors: [String: MillraceError] = [:]
 
     /// Merges a metadata response into the cache.
     ///
     /// Brokers learn of elections at different times, so a response may be older than the cache. A partition's leader
     /// epoch never decreases while the topic keeps its id. A response from a broker that has lost contact with the
     /// controllers only adds missing entries and replaces leaders of older epochs.
-    mutating func merge(_ answer: WireMetadataResponse) {
-        let isConfirmed = answer.unconfirmedMs == 0
+    mutating func merge(_ response: WireMetadataResponse) {
+        let isConfirmed = response.stalenessMs == 0
         var live: [NodeID: BrokerAddress] = [:]
-        for broker in answer.brokers where broker.hasID && (1...65535).contains(broker.port) {
+        for broker in response.brokers where broker.hasID && (1...65535).contains(broker.port) {
             live[NodeID(broker.id)] = BrokerAddress(host: broker.host, port: Int(broker.port))
             racks[NodeID(broker.id)] = broker.rack.isEmpty ? nil : broker.rack
         }
@@ -43,7 +43,7 @@ struct ClusterMetadata: Sendable {
         } else {
             brokers.merge(live) { known, _ in known }
         }
-        for topic in answer.topics {
+        for topic in response.topics {
             let known = topics[topic.name]
             guard isConfirmed || known == nil || known?.id == TopicID(topic.topicID) else {
                 continue
@@ -52,22 +52,23 @@ struct ClusterMetadata: Sendable {
         }
     }
 
-    private mutating func merge(_ answer: WireTopicMetadata) {
-        denials[answer.name] =
-            answer.error == ErrorCode.topicAuthorizationFailed.name
-            ? MillraceError(.topicAuthorizationFailed, answer.errorMessage) : nil
-        guard answer.error.isEmpty, let id = TopicID(answer.topicID), !answer.partitions.isEmpty
+    private mutating func merge(_ response: WireTopicMetadata) {
+        authorizationErrors[response.name] =
+            response.error == ErrorCode.topicAuthorizationFailed.name
+            ? MillraceError(.topicAuthorizationFailed, response.errorMessage) : nil
+        guard response.error.isEmpty, let id = TopicID(response.topicID),
+            !response.partitions.isEmpty
         else {
-            let error = answer.error
-            topicErrors[answer.name] = error.isEmpty ? ErrorCode.leaderNotAvailable.name : error
+            let error = response.error
+            topicErrors[response.name] = error.isEmpty ? ErrorCode.leaderNotAvailable.name : error
             return
         }
-        let known = topics[answer.name].flatMap { $0.id == id ? $0.partitions : nil } ?? []
-        let count = max(known.count, answer.partitions.count)
+        let known = topics[response.name].flatMap { $0.id == id ? $0.partitions : nil } ?? []
+        let count = max(known.count, response.partitions.count)
         var partitions = (0..<count).map { index in
             index < known.count ? known[index] : Partition(leader: nil, leaderEpoch: .none)
         }
-        for described in answer.partitions {
+        for described in response.partitions {
             guard partitions.indices.contains(Int(described.partition)) else { continue }
             let epoch = described.hasLeaderEpoch ? LeaderEpoch(described.leaderEpoch) : .none
             guard epoch >= partitions[Int(described.partition)].leaderEpoch else { continue }
@@ -75,8 +76,8 @@ struct ClusterMetadata: Sendable {
                 leader: described.hasLeader ? NodeID(described.leader) : nil, leaderEpoch: epoch,
                 isr: described.isr.map { NodeID($0) })
         }
-        topics[answer.name] = Topic(id: id, partitions: partitions)
-        topicErrors[answer.name] = nil
+        topics[response.name] = Topic(id: id, partitions: partitions)
+        topicErrors[response.name] = nil
     }
 
     func partition(_ partition: Int32, of topic: String) -> Partition? {
@@ -97,7 +98,7 @@ struct ClusterMetadata: Sendable {
     }
 
     /// Returns whether the broker at `address` leads any cached partition.
-    func leadsAnything(_ address: BrokerAddress) -> Bool {
+    func isLeaderOfAnyPartition(_ address: BrokerAddress) -> Bool {
         guard let broker = brokers.first(where: { $0.value == address })?.key else { return false }
         return topics.values.contains { $0.partitions.contains { $0.leader == broker } }
     }
@@ -107,7 +108,9 @@ struct ClusterMetadata: Sendable {
     /// Only a newer epoch is accepted, so that two brokers cannot redirect the client to each other forever. The topic
     /// id must match, because a stale broker may name the leader of a deleted topic of the same name, with a higher
     /// epoch.
-    mutating func learn(_ leader: CurrentLeader, of partition: Int32, in topic: String) -> Bool {
+    mutating func updateLeader(_ leader: CurrentLeader, of partition: Int32, in topic: String)
+        -> Bool
+    {
         guard let known = self.partition(partition, of: topic), leader.epoch > known.leaderEpoch,
             leader.topic == nil || leader.topic == topics[topic]?.id
         else { return false }

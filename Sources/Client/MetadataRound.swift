@@ -5,55 +5,56 @@
 struct MetadataRound: Sendable, Equatable {
     /// Distinguishes this round's responses from late responses of earlier rounds.
     let number: Int
-    private(set) var asked: Set<BrokerAddress> = []
-    private(set) var answered: Set<BrokerAddress> = []
+    private(set) var queried: Set<BrokerAddress> = []
+    private(set) var responded: Set<BrokerAddress> = []
     /// Whether a broker with recent controller contact has responded.
     private(set) var isConfirmed = false
-    private var open = 0
+    private var inFlight = 0
 
     init(number: Int = 0) {
         self.number = number
     }
 
     /// Whether there is nothing to wait for, unless `next` returns more brokers.
-    var isOver: Bool { isConfirmed || open == 0 }
+    var isComplete: Bool { isConfirmed || inFlight == 0 }
 
     /// Returns the brokers to query next, doubling the total each time.
     ///
     /// Usually one request suffices, and a few unresponsive brokers do not delay the round for long.
     mutating func next(of candidates: [BrokerAddress]) -> [BrokerAddress] {
-        guard open == 0, !isConfirmed else { return [] }
-        let next = candidates.filter { !asked.contains($0) }.prefix(max(1, asked.count))
-        asked.formUnion(next)
-        open = next.count
+        guard inFlight == 0, !isConfirmed else { return [] }
+        let next = candidates.filter { !queried.contains($0) }.prefix(max(1, queried.count))
+        queried.formUnion(next)
+        inFlight = next.count
         return Array(next)
     }
 
-    mutating func answered(_ address: BrokerAddress, isConfirmed: Bool) {
-        open -= 1
-        answered.insert(address)
+    mutating func recordResponse(_ address: BrokerAddress, isConfirmed: Bool) {
+        inFlight -= 1
+        responded.insert(address)
         if isConfirmed { self.isConfirmed = true }
     }
 
-    mutating func failed() {
-        open -= 1
+    mutating func recordFailure() {
+        inFlight -= 1
     }
 
     /// Decides whether to trust the end offset from a leader without recent controller contact.
     ///
     /// Call this only if the round found no leader with a newer epoch.
-    func verdict(amongst brokers: some Sequence<BrokerAddress>) -> EndVerdict {
+    func endOffsetDecision(among brokers: some Sequence<BrokerAddress>) -> EndOffsetDecision {
         // There is an active controller, so the leader will soon regain contact or be replaced.
-        if isConfirmed { return .undecided(silent: []) }
-        let silent = brokers.filter { !answered.contains($0) }
-        return silent.isEmpty && !answered.isEmpty ? .agreed : .undecided(silent: silent)
+        if isConfirmed { return .undecided(unreachable: []) }
+        let unreachable = brokers.filter { !responded.contains($0) }
+        return unreachable.isEmpty && !responded.isEmpty
+            ? .agreed : .undecided(unreachable: unreachable)
     }
 }
 
 /// Whether to trust the end offset from a leader without recent controller contact.
-enum EndVerdict: Equatable {
+enum EndOffsetDecision: Equatable {
     /// All brokers responded, none knows a newer leader, and there is no controller to elect one.
     case agreed
     /// There may be a newer leader, which the unreachable brokers might know.
-    case undecided(silent: [BrokerAddress])
+    case undecided(unreachable: [BrokerAddress])
 }

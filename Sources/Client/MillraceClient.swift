@@ -31,13 +31,13 @@ public final class MillraceClient: Sendable {
         /// How long to retry finding a reachable broker or a partition leader.
         public var metadataTimeout: Duration = .seconds(10)
         /// How long to retry an unknown topic, because a new topic takes a moment to reach all brokers.
-        public var unknownTopicGrace: Duration = .seconds(2)
+        public var unknownTopicTimeout: Duration = .seconds(2)
         /// The interval at which the metadata is refreshed even without errors.
         public var metadataMaxAge: Duration = .seconds(60)
         /// The client id, which is used for quotas and shown in group descriptions.
         public var clientID = ""
         /// The TLS and authentication settings.
-        public var security = ClientSecurity.plain
+        public var security = ClientSecurity.plaintext
         /// Called with a description of the delay and the quota when a request was throttled; must not block.
         public var onThrottle: (@Sendable (String) -> Void)?
         /// Called with the error before each retry, on any thread; must not block.

@@ -1,5 +1,4 @@
 import Essentials
-import RPC
 
 /// The error type of all client operations.
 public struct MillraceError: Error, Sendable, Hashable, CustomStringConvertible {

@@ -1,5 +1,4 @@
 import Essentials
-import RPC
 
 /// Classifies a failure by whether and how to retry.
 enum FailureKind: Hashable, Sendable {

@@ -9,7 +9,7 @@ import SwiftProtobuf
 enum ProduceRequestCoding {
     static let path = MethodPath.produce
 
-    static func pieces(
+    static func buffers(
         topic: String, partition: Int32, acks: WireAcks, timeout: Duration,
         transactionalID: String = "", batches: [ByteBuffer]
     ) throws(Failure) -> [ByteBuffer] {
@@ -27,14 +27,14 @@ enum ProduceRequestCoding {
 }
 
 /// A fetch response whose batches are a slice of the received message.
-struct FetchAnswer: Sendable {
+struct FetchResponseView: Sendable {
     static let path = MethodPath.fetch
 
     var highWatermark: Offset?
     var logStartOffset: Offset?
     var leaderEpoch: LeaderEpoch?
     /// Whether the broker has lost contact with the active controller.
-    var isUnconfirmed = false
+    var isStale = false
     /// The preferred read replica, which is returned instead of records.
     var preferredReplica: NodeID?
     var batches = ByteBuffer()
@@ -57,7 +57,7 @@ struct FetchAnswer: Sendable {
             case (6, .bytes(let bytes)):
                 Self.add(bytes, to: &aborted)
             case (8, .varint(let value)):
-                isUnconfirmed = value > 0
+                isStale = value > 0
             case (9, .varint(let value)):
                 preferredReplica = NodeID(Int32(truncatingIfNeeded: Int64(bitPattern: value)))
             case (15, .bytes(let bytes)):
@@ -96,9 +96,9 @@ extension ByteBuffer {
         }
     }
 
-    func decoding<Answer: Message>(_ type: Answer.Type) throws(Failure) -> Answer {
+    func decoding<Response: Message>(_ type: Response.Type) throws(Failure) -> Response {
         do {
-            return try Answer(serializedBytes: Array(readableBytesView))
+            return try Response(serializedBytes: Array(readableBytesView))
         } catch {
             throw Failure(.corruptMessage, "the response is not a valid message: \(error)")
         }

@@ -11,16 +11,18 @@ import Telemetry
 /// The text format is time, level, node, message and metadata. The JSON format is an object with the same fields.
 struct NodeLogHandler: LogHandler {
     var metadata: Logger.Metadata = [:] {
-        didSet { part = metadata[Logger.partKey].flatMap { LogLevels.Part(rawValue: "\($0)") } }
+        didSet {
+            part = metadata[Logger.componentKey].flatMap { LogLevels.Component(rawValue: "\($0)") }
+        }
     }
     /// The node's name, such as `broker-1`.
     private let label: String
     private let format: NodeConfiguration.LogFormat
     private let thresholds: LogThresholds
     private let counts: LogCounts
-    private var part: LogLevels.Part?
+    private var part: LogLevels.Component?
     /// The level override of this logger, if any.
-    private var ownLevel: Logger.Level?
+    private var levelOverride: Logger.Level?
 
     init(
         label: String, format: NodeConfiguration.LogFormat, thresholds: LogThresholds,
@@ -33,8 +35,8 @@ struct NodeLogHandler: LogHandler {
     }
 
     var logLevel: Logger.Level {
-        get { ownLevel ?? thresholds.level(of: part) }
-        set { ownLevel = newValue }
+        get { levelOverride ?? thresholds.level(of: part) }
+        set { levelOverride = newValue }
     }
 
     subscript(metadataKey key: String) -> Logger.Metadata.Value? {
@@ -44,7 +46,7 @@ struct NodeLogHandler: LogHandler {
 
     func log(event: LogEvent) {
         counts.count(event.level)
-        let time = ClockText.timestamp(SystemClock.unixMilliseconds)
+        let time = TimeFormat.timestamp(SystemClock.unixMilliseconds)
         let all = metadata.merging(event.metadata ?? [:]) { $1 }.sorted { $0.key < $1.key }
             .map { (key: $0.key, value: "\($0.value)") }
         switch format {

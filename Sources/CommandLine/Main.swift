@@ -85,8 +85,8 @@ enum Main {
         if code == .validationFailure, !isParsed {
             printError(tidiedHelp(RootCommand.fullMessage(for: error)))
             let typed = CommandLine.arguments.dropFirst()
-            if let meant = nearestCommand(to: typed, below: RootCommand.self) {
-                printError("Did you mean '\(meant)'?")
+            if let suggestion = nearestCommand(to: typed, below: RootCommand.self) {
+                printError("Did you mean '\(suggestion)'?")
             }
             return 2
         }

@@ -27,9 +27,9 @@ struct NodeProcess {
 
     private enum Event: Sendable {
         case started
-        case failed(any Error)
+        case startFailed(any Error)
         /// A fatal disk or metadata error occurred during or after startup.
-        case broke(any Error)
+        case fatalFailure(any Error)
         case stop(reason: String)
     }
 
@@ -42,7 +42,7 @@ struct NodeProcess {
         MetricsSystem.bootstrap(metrics)
         let thresholds = LogThresholds(configuration.logLevels)
         let logger = makeLogger(thresholds, LogCounts(metrics))
-        StopRequests.listen(parentPipe: parentPipe) { signal in
+        ShutdownSignals.install(parentPipe: parentPipe) { signal in
             logger.warning("ignoring a signal", metadata: ["signal": "\(signal)"])
         } onStop: {
             continuation.yield(.stop(reason: $0))
@@ -50,29 +50,29 @@ struct NodeProcess {
         try checkDirectories()
         try checkPort()
         let node = try makeNode(configuration, metrics, thresholds, logger)
-        node.onFailure = { continuation.yield(.broke($0)) }
+        node.onFailure = { continuation.yield(.fatalFailure($0)) }
         let starting = Task {
             do {
                 try await node.start()
                 continuation.yield(.started)
             } catch {
-                continuation.yield(.failed(error))
+                continuation.yield(.startFailed(error))
             }
         }
         loop: for await event in events {
             switch event {
             case .started:
-                ServiceManager.notify("READY=1")
+                SystemdNotifier.notify("READY=1")
                 StandardOutput.announce("\(name) is ready on \(configuration.listener)")
-            case .failed(let error):
+            case .startFailed(let error):
                 await node.stop()
                 throw CommandFailure("\(name) can't start: \(oneLine(error))")
-            case .broke(let error):
+            case .fatalFailure(let error):
                 starting.cancel()
                 await node.stop()
                 throw CommandFailure("\(name) stopped after a fatal error: \(oneLine(error))")
             case .stop(let reason):
-                ServiceManager.notify("STOPPING=1")
+                SystemdNotifier.notify("STOPPING=1")
                 logger.info("stopping", metadata: ["reason": "\(reason)"])
                 starting.cancel()
                 await node.stop()
@@ -98,7 +98,7 @@ struct NodeProcess {
             // A broker can start without some of its log directories.
             directories = [configuration.metadataLogDirectory]
             do throws(MetaPropertiesError) {
-                let found = try LogDirectorySurvey(
+                let found = try LogDirectoryScan(
                     of: configuration.logDirectories,
                     required: configuration.metadataLogDirectory, nodeID: configuration.nodeID,
                     checksWriting: true)
@@ -123,7 +123,7 @@ struct NodeProcess {
                     && !options.overrides.contains(role)
                 throw CommandFailure(
                     "\(directory) is not formatted; run `millrace storage format"
-                        + options.asTyped + (isImplied ? " --set \(role)" : "")
+                        + options.shellArguments + (isImplied ? " --set \(role)" : "")
                         + (configuration.role == .controller ? " --no-initial-controllers" : "")
                         + " --cluster-id ID` first, with the cluster's ID"
                         + (configuration.role == .controller
@@ -135,7 +135,7 @@ struct NodeProcess {
     /// Checks for ports in use before anything starts, so that the error is short and clear.
     private func checkPort() throws(CommandFailure) {
         let endpoints = configuration.listeners.map(\.endpoint)
-        guard let listener = endpoints.first(where: { $0.port > 0 && PortProbe.isTaken($0) }) else {
+        guard let listener = endpoints.first(where: { $0.port > 0 && PortProbe.isInUse($0) }) else {
             return
         }
         throw CommandFailure(

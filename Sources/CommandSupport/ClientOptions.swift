@@ -27,7 +27,7 @@ package struct DryRunOptions: ParsableArguments {
 }
 
 /// Returns the value of an environment variable, or `nil` if it is unset or empty.
-private func variable(_ name: String) -> String? {
+private func environmentVariable(_ name: String) -> String? {
     processEnvironment()[name].flatMap { $0.isEmpty ? nil : $0 }
 }
 
@@ -76,18 +76,18 @@ struct SecurityOptions: ParsableArguments {
     var tls = false
 
     func load() throws(MillraceError) -> ClientProfile {
-        var loaded = try ClientProfile(path: profile ?? variable("MILLRACE_PROFILE"))
+        var loaded = try ClientProfile(path: profile ?? environmentVariable("MILLRACE_PROFILE"))
         if login ?? tokenFile ?? secretFile != nil {
             for key in [ClientProfile.Key.user, .password, .tokenFile, .secretFile] {
                 loaded.values[key] = nil
             }
         }
-        let given: [ClientProfile.Key: String?] = [
-            .authorities: ca, .certificate: cert, .key: certKey, .tokenFile: tokenFile,
+        let overrides: [ClientProfile.Key: String?] = [
+            .caFile: ca, .certificate: cert, .key: certKey, .tokenFile: tokenFile,
             .secretFile: secretFile, .user: login, .securityProtocol: tls ? "SSL" : nil,
-            .password: loaded.values[.password] ?? variable("MILLRACE_PASSWORD"),
+            .password: loaded.values[.password] ?? environmentVariable("MILLRACE_PASSWORD"),
         ]
-        loaded.values.merge(given.compactMapValues(\.self)) { $1 }
+        loaded.values.merge(overrides.compactMapValues(\.self)) { $1 }
         return loaded
     }
 }
@@ -111,15 +111,15 @@ package struct ClientOptions: ParsableArguments {
         }
     }
 
-    private var list: String? { bootstrap ?? variable("MILLRACE_BOOTSTRAP") }
+    private var list: String? { bootstrap ?? environmentVariable("MILLRACE_BOOTSTRAP") }
 
     /// Creates a client with its own connections, which the caller must close.
-    package func makeClient(notice: WaitingNotice? = nil) throws -> MillraceClient {
+    package func makeClient(notice: RetryNotice? = nil) throws -> MillraceClient {
         var profile = try security.load()
         if let list { profile.values[.bootstrap] = list }
         var configuration = try profile.configuration()
-        let slowed = notice ?? WaitingNotice()
-        configuration.onThrottle = { slowed.throttled($0) }
+        let throttleNotice = notice ?? RetryNotice()
+        configuration.onThrottle = { throttleNotice.throttled($0) }
         configuration.onRetry = { notice?.retried($0) }
         return MillraceClient(configuration: configuration)
     }
@@ -128,7 +128,7 @@ package struct ClientOptions: ParsableArguments {
     ///
     /// - Parameter notice: Reports retries to the user; pass `nil` if `body` reports them itself.
     package func withClient<Result>(
-        notice: WaitingNotice? = WaitingNotice(),
+        notice: RetryNotice? = RetryNotice(),
         _ body: (MillraceClient) async throws -> Result
     ) async throws -> Result {
         let client = try makeClient(notice: notice)
@@ -149,14 +149,16 @@ extension Admin {
     /// Waits up to 10 seconds until every partition of a topic has a leader.
     ///
     /// - Parameter count: The expected number of partitions, because a broker's metadata may lag.
-    package func waitUntilLed(_ topic: String, partitions count: Int = 1) async throws -> TopicDescription {
+    package func waitForLeaders(_ topic: String, partitions count: Int = 1) async throws
+        -> TopicDescription
+    {
         let end = SystemClock.now + .seconds(10)
         while true {
             let description = try await describeTopic(topic)
-            let isLed =
+            let hasLeaders =
                 description.partitions.count >= count
                 && description.partitions.allSatisfy { $0.leader != nil }
-            if isLed || SystemClock.now > end { return description }
+            if hasLeaders || SystemClock.now > end { return description }
             try await Task.sleep(for: .milliseconds(20))
         }
     }

@@ -86,10 +86,10 @@ package struct LineReader {
             while from + separator.count <= end,
                 let match = memchr(base + from, Int32(first), end - from)
             {
-                let place = UnsafeRawPointer(match) - base
-                guard place + separator.count <= end else { return nil }
-                if separator.count == 1 || bytes[place...].starts(with: separator) { return place }
-                from = place + 1
+                let index = UnsafeRawPointer(match) - base
+                guard index + separator.count <= end else { return nil }
+                if separator.count == 1 || bytes[index...].starts(with: separator) { return index }
+                from = index + 1
             }
             return nil
         }
@@ -105,9 +105,9 @@ package struct LineReader {
     private func waitForInput() -> Bool {
         var polls = [
             pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0),
-            pollfd(fd: Interruption.descriptor, events: Int16(POLLIN), revents: 0),
+            pollfd(fd: InterruptHandler.descriptor, events: Int16(POLLIN), revents: 0),
         ]
         while poll(&polls, 2, -1) < 0, errno == EINTR {}
-        return !Interruption.isRequested
+        return !InterruptHandler.isRequested
     }
 }

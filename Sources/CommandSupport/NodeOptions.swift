@@ -1,6 +1,5 @@
 package import ArgumentParser
 package import Configuration
-import Storage
 
 /// The options that supply a node's configuration.
 package struct NodeOptions: ParsableArguments {
@@ -16,13 +15,15 @@ package struct NodeOptions: ParsableArguments {
             valueName: "key=value"))
     package var overrides: [String] = []
 
-    package func load(role: NodeConfiguration.Role? = nil) throws(ConfigurationError) -> NodeConfiguration {
+    package func load(role: NodeConfiguration.Role? = nil) throws(ConfigurationError)
+        -> NodeConfiguration
+    {
         try NodeConfiguration.load(
             file: config, environment: processEnvironment(), overrides: overrides, role: role)
     }
 
     /// The options as shell arguments, each preceded by a space, for messages that suggest a command.
-    package var asTyped: String {
+    package var shellArguments: String {
         var words = config.map { ["--config", $0] } ?? []
         for setting in overrides { words += ["--set", setting] }
         return words.map { " " + shellQuoted($0) }.joined()

@@ -5,7 +5,7 @@ import NIOCore
 /// Checks whether a port is available.
 package enum PortProbe {
     /// Returns whether another process is listening on this address, or `false` if that can't be determined.
-    package static func isTaken(_ endpoint: Endpoint) -> Bool {
+    package static func isInUse(_ endpoint: Endpoint) -> Bool {
         guard
             let address = try? SocketAddress.makeAddressResolvingHost(
                 endpoint.bindHost, port: endpoint.port)

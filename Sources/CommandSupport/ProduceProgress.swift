@@ -5,7 +5,7 @@ import Storage
 import Synchronization
 
 /// Counts the acknowledged and failed records of a producer.
-package final class DeliveryCount: Sendable {
+package final class DeliveryCounter: Sendable {
     private struct State {
         var acknowledged = 0
         var failed = 0
@@ -40,7 +40,7 @@ package final class DeliveryCount: Sendable {
 
 /// Tracks the progress of `millrace produce`, and prints its final summary.
 package final class ProduceProgress: Sendable {
-    package let count = DeliveryCount()
+    package let count = DeliveryCounter()
     private let sent = Atomic<Int>(0)
     private let bytes = Atomic<Int>(0)
     private let start = SystemClock.now
@@ -52,7 +52,7 @@ package final class ProduceProgress: Sendable {
     /// The first failure among the records that were sent with a `completion`.
     private let firstFailure = Mutex<(number: Int, error: MillraceError)?>(nil)
     /// Whether to show a progress line: standard error is a terminal, and standard input is not.
-    private let showsLine = isatty(STDERR_FILENO) == 1 && isatty(STDIN_FILENO) == 0
+    private let showsProgress = isatty(STDERR_FILENO) == 1 && isatty(STDIN_FILENO) == 0
 
     package init(_ acks: Acks, unit: String) {
         isAcknowledged = acks != .none
@@ -90,11 +90,11 @@ package final class ProduceProgress: Sendable {
     /// Prints the summary to standard error; later calls do nothing.
     package func report(_ failure: String? = nil) {
         guard !hasReported.exchange(true, ordering: .relaxed) else { return }
-        if showsLine { show("") }
+        if showsProgress { show("") }
         let (sent, acknowledged) = (lines, count.acknowledged)
-        let isStopped = Interruption.isRequested
+        let isStopped = InterruptHandler.isRequested
         if failure == nil, acknowledged == sent {
-            let rate = Rate(
+            let rate = Throughput(
                 records: sent, bytes: bytes.load(ordering: .relaxed), time: SystemClock.now - start)
             return printError(
                 "\(counted(sent, "record")) \(isAcknowledged ? "acknowledged" : "sent"), \(rate)"
@@ -117,7 +117,7 @@ package final class ProduceProgress: Sendable {
 
     private var line: String {
         let (sent, acknowledged, failed) = (lines, count.acknowledged, count.failed)
-        let rate = Rate(
+        let rate = Throughput(
             records: acknowledged, bytes: bytes.load(ordering: .relaxed),
             time: SystemClock.now - start)
         return "\(sent) records sent, \(acknowledged) acknowledged, \(failed) failed, "
@@ -127,7 +127,7 @@ package final class ProduceProgress: Sendable {
     /// Updates the progress line, and reports stalled acknowledgements to `notice`, until the summary is printed.
     ///
     /// This uses a dedicated thread, because waiting for input already blocks a thread of the cooperative pool.
-    package func watch(_ notice: WaitingNotice) {
+    package func watch(_ notice: RetryNotice) {
         SystemThread.detach(name: "progress") { [self] in
             var finished = -1
             while !hasReported.load(ordering: .relaxed) {
@@ -142,7 +142,7 @@ package final class ProduceProgress: Sendable {
                                 + "an in-sync replica is not responding"))
                 }
                 finished = now
-                if showsLine, notice.reason == nil, !hasReported.load(ordering: .relaxed) {
+                if showsProgress, notice.reason == nil, !hasReported.load(ordering: .relaxed) {
                     show(line)
                 }
             }
@@ -151,7 +151,7 @@ package final class ProduceProgress: Sendable {
 }
 
 /// The number of records and bytes transferred in a given time.
-package struct Rate: CustomStringConvertible {
+package struct Throughput: CustomStringConvertible {
     package let records: Int
     package let bytes: Int
     package let time: Duration

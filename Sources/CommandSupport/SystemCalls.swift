@@ -27,12 +27,12 @@ package func readText(of path: String) throws(CommandFailure) -> String {
     }
     defer { close(descriptor) }
     var content: [UInt8] = []
-    var piece = [UInt8](repeating: 0, count: 16_384)
+    var chunk = [UInt8](repeating: 0, count: 16_384)
     while true {
-        let count = read(descriptor, &piece, piece.count)
+        let count = read(descriptor, &chunk, chunk.count)
         if count == 0 { return String(decoding: content, as: UTF8.self) }
         if count > 0 {
-            content += piece[..<count]
+            content += chunk[..<count]
         } else if errno != EINTR {
             throw CommandFailure("can't read \(path): \(systemMessage(errno))")
         }
@@ -56,12 +56,12 @@ package func writeAtomically(_ text: String, to path: String) throws(CommandFail
 
 /// Creates a directory and any missing parents, like `mkdir -p`.
 package func makeDirectories(_ path: String) throws(CommandFailure) {
-    var made = path.hasPrefix("/") ? "/" : ""
+    var prefix = path.hasPrefix("/") ? "/" : ""
     for component in path.split(separator: "/") {
-        made += component
-        if mkdir(made, 0o755) != 0, errno != EEXIST {
-            throw CommandFailure("can't create directory \(made): \(systemMessage(errno))")
+        prefix += component
+        if mkdir(prefix, 0o755) != 0, errno != EEXIST {
+            throw CommandFailure("can't create directory \(prefix): \(systemMessage(errno))")
         }
-        made += "/"
+        prefix += "/"
     }
 }

@@ -21,7 +21,7 @@ package struct TopicSelection {
     }
 
     /// Returns the selected partitions, after checking that they exist.
-    package func names(by admin: Admin) async throws(MillraceError) -> [TopicPartition] {
+    package func resolve(by admin: Admin) async throws(MillraceError) -> [TopicPartition] {
         let known = try await admin.describeTopic(topic).partitions.map(\.partition)
         for partition in partitions ?? [] where !known.contains(partition) {
             throw MillraceError(

@@ -13,19 +13,19 @@ package struct ConfigDefinition: Sendable {
 
     package let name: String
     package let scope: Scope
-    package let values: ValueForm
+    package let values: ValueFormat
     package let defaultValue: String
     package let documentation: String
     /// The static node configuration key that provides the default, if any.
     package let nodeKey: String?
     /// Whether that default also applies to existing topics, not only to new ones.
     package let usesNodeValue: Bool
-    let isReadable: @Sendable (String) -> Bool
+    let isParsable: @Sendable (String) -> Bool
 
     /// Returns a user-facing message if `value` is invalid, or `nil` if it is valid.
-    package func problem(with value: String) -> String? {
+    package func validationError(for value: String) -> String? {
         guard value.utf8.count <= 1000 else { return "\(name) takes at most 1000 characters" }
-        if values.allows(value), isReadable(value) { return nil }
+        if values.allows(value), isParsable(value) { return nil }
         return "\(name) takes \(values.configDescription), not '\(value)'"
     }
 
@@ -47,7 +47,7 @@ package struct ConfigDefinition: Sendable {
                     "there is no topic config '\(name)'", name,
                     all.filter { $0.scope == .topics }.map(\.name))
             }
-            if let problem = definition.problem(with: value) {
+            if let problem = definition.validationError(for: value) {
                 throw Failure(.invalidConfig, problem)
             }
         }

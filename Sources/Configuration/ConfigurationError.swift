@@ -25,7 +25,7 @@ package enum ConfigurationError: Error, Hashable, Sendable {
     case invalidValue(String, key: String, at: ConfigurationOrigin, expected: String)
     case missingKey(String, fix: String)
     /// Settings that are valid individually but conflict, with the origin of the one to change.
-    case contradiction(at: ConfigurationOrigin, problem: String, fix: String)
+    case conflict(at: ConfigurationOrigin, problem: String, fix: String)
 }
 
 extension ConfigurationError: CustomStringConvertible {
@@ -45,7 +45,7 @@ extension ConfigurationError: CustomStringConvertible {
             "\(origin): \(key) can't be '\(value.prefix(80))'; use \(expected)"
         case .missingKey(let key, let fix):
             "\(key) is not set; \(fix)"
-        case .contradiction(let origin, let problem, let fix):
+        case .conflict(let origin, let problem, let fix):
             "\(origin): \(problem); \(fix)"
         }
     }

@@ -3,7 +3,7 @@ package struct ConfigurationKey: Sendable {
     package let name: String
     /// A description of valid values, including unit and bounds.
     package let form: String
-    package let values: ValueForm
+    package let values: ValueFormat
     package let documentation: String
     /// The default value, or a description of how it is derived.
     package let defaultText: String
@@ -31,7 +31,7 @@ package struct ConfigurationKey: Sendable {
         hasDefault = written != nil
         unsetText = written ?? self.defaultText
         canonical = { [values] text in
-            let text = values.lenient(text)
+            let text = values.normalized(text)
             guard values.allows(text), let value = type.read(text) else { return nil }
             return type.write(value) ?? ""
         }

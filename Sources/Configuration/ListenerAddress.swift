@@ -30,7 +30,7 @@ package enum SecurityProtocol: String, Sendable, CaseIterable {
 
     package var usesTLS: Bool { self == .ssl || self == .saslSSL }
     /// Whether clients must authenticate with a password or token.
-    package var requiresSignIn: Bool { self == .saslPlaintext || self == .saslSSL }
+    package var requiresSASL: Bool { self == .saslPlaintext || self == .saslSSL }
 }
 
 extension SettingType<[ListenerAddress]> {
@@ -38,7 +38,7 @@ extension SettingType<[ListenerAddress]> {
         .text(
             "comma-separated, uniquely named addresses such as PLAINTEXT://0.0.0.0:9092",
             read: { text in
-                let items = ValueForm.items(of: text)
+                let items = ValueFormat.items(of: text)
                 let listeners = items.compactMap { ListenerAddress($0) }
                 return (1...16).contains(items.count)
                     && Set(listeners.map(\.name)).count == items.count
@@ -53,7 +53,7 @@ extension SettingType<[String: SecurityProtocol]> {
             "pairs such as INSIDE:SSL,OUTSIDE:SASL_SSL",
             read: { text in
                 var protocols: [String: SecurityProtocol] = [:]
-                for item in ValueForm.items(of: text.uppercased()) where !item.isEmpty {
+                for item in ValueFormat.items(of: text.uppercased()) where !item.isEmpty {
                     let pair = item.split(separator: ":").map { $0.trimmingBlanks }
                     guard pair.count == 2, let value = SecurityProtocol(rawValue: pair[1]) else {
                         return nil

@@ -8,7 +8,7 @@ package struct LogLevels: Hashable, Sendable {
     }
 
     /// A component with its own log level.
-    package enum Part: String, Hashable, Sendable, CaseIterable {
+    package enum Component: String, Hashable, Sendable, CaseIterable {
         /// The lifecycle of connections, for all protocols.
         case connections
         /// Slow requests, and requests that failed with a server error.
@@ -25,35 +25,37 @@ package struct LogLevels: Hashable, Sendable {
         case audit
     }
 
-    package var general = Level.info
-    package var parts: [Part: Level] = [:]
+    package var defaultLevel = Level.info
+    package var components: [Component: Level] = [:]
 
-    package init(_ general: Level = .info, _ parts: [Part: Level] = [:]) {
-        self.general = general
-        self.parts = parts
+    package init(_ defaultLevel: Level = .info, _ components: [Component: Level] = [:]) {
+        self.defaultLevel = defaultLevel
+        self.components = components
     }
 
-    package subscript(part: Part?) -> Level { part.flatMap { parts[$0] } ?? general }
+    package subscript(part: Component?) -> Level { part.flatMap { components[$0] } ?? defaultLevel }
 }
 
 extension LogLevels: CustomStringConvertible {
     static let form =
         "a level (\(Level.allCases.map(\.rawValue).joined(separator: ", "))), with optional overrides for "
-        + Part.allCases.map(\.rawValue).joined(separator: ", ") + ", as in info,replicas=debug"
+        + Component.allCases.map(\.rawValue).joined(separator: ", ") + ", as in info,replicas=debug"
 
     /// Parses the text form, failing on an unknown or repeated level or component.
     package init?(_ text: String) {
         self.init()
         var hasGeneral = false
-        for item in ValueForm.items(of: text.lowercased()) {
+        for item in ValueFormat.items(of: text.lowercased()) {
             let words = item.split(separator: "=", omittingEmptySubsequences: false)
                 .map { $0.trimmingBlanks }
             guard let last = words.last, let level = Level(rawValue: last) else { return nil }
             if words.count == 1, !hasGeneral {
-                general = level
+                defaultLevel = level
                 hasGeneral = true
-            } else if words.count == 2, let part = Part(rawValue: words[0]), parts[part] == nil {
-                parts[part] = level
+            } else if words.count == 2, let part = Component(rawValue: words[0]),
+                components[part] == nil
+            {
+                components[part] = level
             } else {
                 return nil
             }
@@ -61,7 +63,7 @@ extension LogLevels: CustomStringConvertible {
     }
 
     package var description: String {
-        let others = parts.map { "\($0.rawValue)=\($1.rawValue)" }.sorted()
-        return ([general.rawValue] + others).joined(separator: ",")
+        let others = components.map { "\($0.rawValue)=\($1.rawValue)" }.sorted()
+        return ([defaultLevel.rawValue] + others).joined(separator: ",")
     }
 }

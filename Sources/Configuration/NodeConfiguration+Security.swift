@@ -8,8 +8,8 @@ extension NodeConfiguration {
     }
 
     /// The values of `ssl.client.auth`.
-    package enum ClientCertificates: String, Sendable, CaseIterable {
-        case unasked = "none"
+    package enum ClientAuth: String, Sendable, CaseIterable {
+        case disabled = "none"
         case requested, required
     }
 
@@ -39,7 +39,9 @@ extension NodeConfiguration {
     }
 
     /// Whether nodes authenticate, so that they can be distinguished from clients.
-    package var knowsNodes: Bool { self.clusterSecretFile != nil || !self.nodePrincipals.isEmpty }
+    package var authenticatesNodes: Bool {
+        self.clusterSecretFile != nil || !self.nodePrincipals.isEmpty
+    }
 
     func validateListeners() throws(ConfigurationError) {
         let names = self.listeners.map(\.name)
@@ -67,33 +69,35 @@ extension NodeConfiguration {
 
     func validateSecurity() throws(ConfigurationError) {
         let protocols = securityProtocols
-        let tellNodes = "set cluster.secret.file or cluster.node.principals, the same on every node"
+        let nodeAuthenticationFix =
+            "set cluster.secret.file or cluster.node.principals, the same on every node"
         try require(
             !protocols.values.contains(where: \.usesTLS)
                 || self.tlsCertificate != nil && self.tlsKey != nil,
             "listeners", "includes a TLS listener, but no certificate is configured",
             "set ssl.certificate.location and ssl.key.location")
         try require(
-            self.clientCertificates == .unasked || self.tlsAuthorities != nil, "ssl.client.auth",
+            self.clientCertificates == .disabled || self.tlsCAFile != nil, "ssl.client.auth",
             "requires a CA certificate to verify clients", "set ssl.ca.location")
         try require(
             self.nodePrincipals.isEmpty
-                || self.clientCertificates != .unasked
+                || self.clientCertificates != .disabled
                     && protocols[nodeListenerName]?.usesTLS == true,
             "cluster.node.principals", "requires client certificates from other nodes",
             "use TLS for \(nodeListenerName), and set ssl.client.auth=requested")
         try require(
-            knowsNodes || !protocols.values.contains(where: \.requiresSignIn), "listeners",
-            "includes a SASL listener, but any user could impersonate a node", tellNodes)
+            authenticatesNodes || !protocols.values.contains(where: \.requiresSASL), "listeners",
+            "includes a SASL listener, but any user could impersonate a node", nodeAuthenticationFix
+        )
         try require(
-            knowsNodes || self.authorization == .off, "authorization",
-            "is ineffective while any client can impersonate a node", tellNodes)
+            authenticatesNodes || self.authorization == .off, "authorization",
+            "is ineffective while any client can impersonate a node", nodeAuthenticationFix)
         try require(
-            self.requiresNodeProof || self.authorization != .enforce,
+            self.requiresNodeAuthentication || self.authorization != .enforce,
             "cluster.node.authentication.required", "must not be false with authorization=enforce",
             "remove the setting")
         try require(
-            self.tokenKeys == nil || !self.tokenAudiences.isEmpty,
+            self.jwksLocation == nil || !self.tokenAudiences.isEmpty,
             "sasl.oauthbearer.jwks.endpoint.url",
             "would accept tokens issued for other services",
             "set sasl.oauthbearer.expected.audience")
@@ -102,7 +106,7 @@ extension NodeConfiguration {
 
 extension SettingType<String?> {
     /// Arbitrary text, where the empty string means `nil`.
-    static func words(_ description: String) -> Self {
+    static func optionalText(_ description: String) -> Self {
         .optional(.text(description, read: { $0 }, write: { $0 }), none: "")
     }
 }

@@ -60,7 +60,7 @@ extension NodeConfiguration {
         }
         var seen: Set<String> = []
         for directory in self.logDirectories where !seen.insert(directory).inserted {
-            throw .contradiction(
+            throw .conflict(
                 at: origin(of: "log.dirs"), problem: "log.dirs lists \(directory) twice",
                 fix: "list every directory once")
         }
@@ -69,7 +69,7 @@ extension NodeConfiguration {
     private func validateQuorum() throws(ConfigurationError) {
         var servers: Set<Endpoint> = []
         for server in self.bootstrapServers where !servers.insert(server).inserted {
-            throw .contradiction(
+            throw .conflict(
                 at: origin(of: "controller.quorum.bootstrap.servers"),
                 problem: "controller.quorum.bootstrap.servers lists \(server) twice",
                 fix: "list every controller once")
@@ -79,7 +79,7 @@ extension NodeConfiguration {
     private func validateAddresses() throws(ConfigurationError) {
         try validateListeners()
         if self.role == .controller, self.advertisedListener.port == 0 {
-            throw .contradiction(
+            throw .conflict(
                 at: origin(
                     of: origins["advertised.listeners"] == nil
                         ? "listeners" : "advertised.listeners"),
@@ -123,6 +123,6 @@ extension NodeConfiguration {
         _ condition: Bool, _ key: String, _ problem: String, _ fix: String
     ) throws(ConfigurationError) {
         guard !condition else { return }
-        throw .contradiction(at: origin(of: key), problem: "\(key) \(problem)", fix: fix)
+        throw .conflict(at: origin(of: key), problem: "\(key) \(problem)", fix: fix)
     }
 }

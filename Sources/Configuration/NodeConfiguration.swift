@@ -75,7 +75,7 @@ extension NodeConfiguration {
                 argument[..<separator].trimmingBlanks,
                 to: argument[argument.index(after: separator)...].trimmingBlanks, from: origin)
         }
-        if let role { try configuration.assume(role) }
+        if let role { try configuration.applyRole(role) }
         configuration.deriveDefaults()
         try configuration.validate()
         return configuration
@@ -89,14 +89,14 @@ extension NodeConfiguration {
         Self.keys.map { ($0, text(of: $0), origin(of: $0.name)) }
     }
 
-    private mutating func assume(_ role: Role) throws(ConfigurationError) {
+    private mutating func applyRole(_ role: Role) throws(ConfigurationError) {
         guard let origin = origins["process.roles"] else {
             return try set(
                 "process.roles", to: role.rawValue,
                 from: .commandLine(argument: "process.roles=\(role.rawValue)"))
         }
         guard role == self.role else {
-            throw .contradiction(
+            throw .conflict(
                 at: origin,
                 problem: "process.roles is \(self.role.rawValue), but this is a \(role.rawValue)",
                 fix: "start it with `millrace \(self.role.rawValue)`")
@@ -123,7 +123,7 @@ extension NodeConfiguration {
     private mutating func apply(environment: [String: String]) throws(ConfigurationError) {
         // Sorted so that the reported error is deterministic.
         for (variable, value) in environment.sorted(by: { $0.key < $1.key }) {
-            guard variable.hasPrefix("MILLRACE_"), !Self.isForeign(variable) else { continue }
+            guard variable.hasPrefix("MILLRACE_"), !Self.isUnrelated(variable) else { continue }
             let origin = ConfigurationOrigin.environment(variable: variable)
             guard let key = Self.keysByVariable[variable] else {
                 throw .unknownKey(
@@ -138,7 +138,7 @@ extension NodeConfiguration {
     ///
     /// Kubernetes sets `…_SERVICE_HOST`, `…_PORT_9092_TCP` and similar variables in every container if a service is
     /// named "millrace".
-    private static func isForeign(_ variable: String) -> Bool {
+    private static func isUnrelated(_ variable: String) -> Bool {
         [
             "MILLRACE_BOOTSTRAP", "MILLRACE_DATA", "MILLRACE_PROFILE", "MILLRACE_PASSWORD",
             "MILLRACE_PORT",

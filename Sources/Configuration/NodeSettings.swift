@@ -34,7 +34,8 @@ package class NodeSettings: @unchecked Sendable {
         "listener.security.protocol.map", .protocols, default: [:], "none",
         documentation: "The security protocol of each listener with a custom name.")
     package let interBrokerListenerName = Setting(
-        "inter.broker.listener.name", .words("a name"), default: nil, "the first of listeners",
+        "inter.broker.listener.name", .optionalText("a name"), default: nil,
+        "the first of listeners",
         documentation:
             "The listener for traffic between nodes. It must use TLS on all nodes or on none.")
     /// Never empty.
@@ -65,14 +66,14 @@ package class NodeSettings: @unchecked Sendable {
     // MARK: Security
 
     package let tlsCertificate = Setting(
-        "ssl.certificate.location", .words("a file"), default: nil, "none",
+        "ssl.certificate.location", .optionalText("a file"), default: nil, "none",
         documentation:
             "The PEM file with the node's certificate chain. It is reloaded when it changes.")
     package let tlsKey = Setting(
-        "ssl.key.location", .words("a file"), default: nil, "none",
+        "ssl.key.location", .optionalText("a file"), default: nil, "none",
         documentation: "The PEM file with the private key of the node's certificate.")
-    package let tlsAuthorities = Setting(
-        "ssl.ca.location", .words("a file"), default: nil, "the system's CA certificates",
+    package let tlsCAFile = Setting(
+        "ssl.ca.location", .optionalText("a file"), default: nil, "the system's CA certificates",
         documentation: "The PEM file with the CA certificates that verify nodes and clients.")
     package let certificateExpiryWarning = Setting(
         "ssl.certificate.expiry.warning.ms", .milliseconds(0...Int64(365 * 86_400_000)),
@@ -80,16 +81,17 @@ package class NodeSettings: @unchecked Sendable {
         documentation:
             "How long before a certificate expires `millrace cluster health` reports it.")
     package let clientCertificates = Setting(
-        "ssl.client.auth", .choice, default: NodeConfiguration.ClientCertificates.unasked,
+        "ssl.client.auth", .choice, default: NodeConfiguration.ClientAuth.disabled,
         documentation: "Whether clients and other nodes must present a certificate (mutual TLS).")
     package let principalMappingRules = Setting(
-        "ssl.principal.mapping.rules", .words("rules such as RULE:CN=([^,]*).*/$1/L,DEFAULT"),
+        "ssl.principal.mapping.rules",
+        .optionalText("rules such as RULE:CN=([^,]*).*/$1/L,DEFAULT"),
         default: nil, "DEFAULT",
         documentation:
             "The rules that map a certificate subject to a user name. DEFAULT uses the whole "
             + "subject.")
     package let clusterSecretFile = Setting(
-        "cluster.secret.file", .words("a file"), default: nil, "none",
+        "cluster.secret.file", .optionalText("a file"), default: nil, "none",
         documentation:
             "The file with the shared secrets that authenticate nodes, one per line. A node sends "
             + "the first and accepts all.")
@@ -97,7 +99,7 @@ package class NodeSettings: @unchecked Sendable {
         "cluster.node.principals", .principals, default: [], "none",
         documentation:
             "The certificate principals that are authenticated as nodes of this cluster.")
-    package let requiresNodeProof = Setting(
+    package let requiresNodeAuthentication = Setting(
         "cluster.node.authentication.required", .flag, default: true,
         documentation:
             "Whether inter-node requests must be authenticated. Disable it only while you roll "
@@ -110,34 +112,34 @@ package class NodeSettings: @unchecked Sendable {
     package let superUsers = Setting(
         "super.users", .principals, default: [], "none",
         documentation: "The principals that are allowed every operation, regardless of ACLs.")
-    package let allowsUnprotected = Setting(
+    package let allowsEveryoneIfNoACLFound = Setting(
         "allow.everyone.if.no.acl.found", .flag, default: false,
         documentation: "Whether all users may access a resource that has no ACL.")
-    package let tokenKeys = Setting(
-        "sasl.oauthbearer.jwks.endpoint.url", .words("a file or an https URL"), default: nil,
+    package let jwksLocation = Setting(
+        "sasl.oauthbearer.jwks.endpoint.url", .optionalText("a file or an https URL"), default: nil,
         "none",
         documentation:
             "The JSON Web Key Set that verifies bearer tokens. If unset, tokens are rejected.")
-    package let tokenKeysAuthorities = Setting(
-        "sasl.oauthbearer.jwks.ca.location", .words("a file"), default: nil,
+    package let jwksCAFile = Setting(
+        "sasl.oauthbearer.jwks.ca.location", .optionalText("a file"), default: nil,
         "the system's CA certificates",
         documentation: "The PEM file with the CA certificates that verify the JWKS endpoint.")
     package let tokenIssuer = Setting(
-        "sasl.oauthbearer.expected.issuer", .words("a name"), default: nil, "any",
+        "sasl.oauthbearer.expected.issuer", .optionalText("a name"), default: nil, "any",
         documentation: "The required issuer (iss claim) of a token.")
     package let tokenAudiences = Setting(
         "sasl.oauthbearer.expected.audience",
         .text(
             "comma-separated names",
-            read: { ValueForm.items(of: $0).filter { !$0.isEmpty } },
+            read: { ValueFormat.items(of: $0).filter { !$0.isEmpty } },
             write: { (names: [String]) in names.joined(separator: ",") }),
         default: [], "required with tokens",
         documentation: "The accepted audiences (aud claim). A token must contain one of them.")
     package let tokenUserClaim = Setting(
-        "sasl.oauthbearer.sub.claim.name", .words("a name"), default: nil, "sub",
+        "sasl.oauthbearer.sub.claim.name", .optionalText("a name"), default: nil, "sub",
         documentation: "The token claim that contains the user name.")
     package let auditLogFile = Setting(
-        "audit.log.file", .words("a file"), default: nil, "none",
+        "audit.log.file", .optionalText("a file"), default: nil, "none",
         documentation:
             "The file that records authentication failures, authorization denials and "
             + "administrative changes, one JSON object per line.")
@@ -149,14 +151,14 @@ package class NodeSettings: @unchecked Sendable {
 
     // MARK: Web console
 
-    package let servesConsole = Setting(
+    package let consoleEnabled = Setting(
         "console.enable", .flag, default: true,
         documentation: "Whether a broker serves the web console at /console/.")
     package let consoleHosts = Setting(
         "console.hosts",
         .text(
             "comma-separated host names",
-            read: { ValueForm.items(of: $0.lowercased()).filter { !$0.isEmpty } },
+            read: { ValueFormat.items(of: $0.lowercased()).filter { !$0.isEmpty } },
             write: { (names: [String]) in names.joined(separator: ",") }),
         default: [], "none",
         documentation:
@@ -220,7 +222,7 @@ extension SettingType<[Endpoint]> {
         .text(
             "comma-separated host:port addresses of controllers",
             read: { text in
-                let parts = ValueForm.items(of: text)
+                let parts = ValueFormat.items(of: text)
                 let servers = parts.compactMap { part in
                     Endpoint(part).flatMap { $0.isReachable ? $0 : nil }
                 }

@@ -80,7 +80,7 @@ package class ReplicationSettings: NodeSettings, @unchecked Sendable {
             + "exempt.")
     package let minInSyncReplicas = Setting(
         topic: "min.insync.replicas",
-        node: NodeKey("min.insync.replicas", 1...100, holdsForExistingTopics: false),
+        node: NodeKey("min.insync.replicas", 1...100, appliesToExistingTopics: false),
         .optional(.integer(1...Int64(Int32.max))), default: Int?.none,
         "2 for topics with 3 replicas or more, else 1",
         documentation:

@@ -22,8 +22,8 @@ package final class Setting<Value: Sendable>: Sendable {
             ConfigDefinition(
                 name: name, scope: scope, values: type.form, defaultValue: defaultText,
                 documentation: documentation, nodeKey: node?.name,
-                usesNodeValue: node?.holdsForExistingTopics ?? false,
-                isReadable: { type.read($0) != nil })
+                usesNodeValue: node?.appliesToExistingTopics ?? false,
+                isParsable: { type.read($0) != nil })
         }
     }
 
@@ -84,16 +84,16 @@ struct NodeKey: ExpressibleByStringLiteral {
     /// A description of the default, if it differs from the config's.
     var defaultText: String?
     /// Whether the value applies to existing topics, instead of being copied into each new topic.
-    var holdsForExistingTopics = true
+    var appliesToExistingTopics = true
 
     init(
         _ name: String, _ bounds: ClosedRange<Int64>? = nil, default defaultText: String? = nil,
-        holdsForExistingTopics: Bool = true
+        appliesToExistingTopics: Bool = true
     ) {
         self.name = name
         self.bounds = bounds
         self.defaultText = defaultText
-        self.holdsForExistingTopics = holdsForExistingTopics
+        self.appliesToExistingTopics = appliesToExistingTopics
     }
 
     init(stringLiteral name: String) { self.init(name) }

@@ -2,7 +2,7 @@ import Essentials
 
 /// The parser and formatter for the values of a setting.
 struct SettingType<Value: Sendable>: Sendable {
-    let form: ValueForm
+    let form: ValueFormat
     /// Parses a value without checking its bounds, returning `nil` if it is malformed.
     let read: @Sendable (String) -> Value?
     /// Formats a value, returning `nil` if it means "not set".
@@ -57,7 +57,7 @@ extension SettingType {
         Self(
             form: .listOf(Item.allCases.map(\.rawValue)),
             read: { text in
-                let texts = ValueForm.items(of: text)
+                let texts = ValueFormat.items(of: text)
                 let items = texts.compactMap { Item(rawValue: $0) }
                 return items.count == texts.count ? items : nil
             },

@@ -108,7 +108,7 @@ extension SettingType<[String: Int]> {
             "comma-separated host:count pairs",
             read: { text in
                 var counts: [String: Int] = [:]
-                for item in ValueForm.items(of: text) {
+                for item in ValueFormat.items(of: text) {
                     guard let colon = item.lastIndex(of: ":"), colon > item.startIndex,
                         let count = Int(item[colon...].dropFirst()), count >= 0
                     else { return nil }

@@ -13,7 +13,7 @@ package struct ControllerOptions: Sendable {
     package var node: NodeConfiguration
     /// A longer gap between session checks means that the controller itself was paused; the excess does not count
     /// against the brokers.
-    package var longestCheckGap: Duration = .milliseconds(500)
+    package var maxCheckGap: Duration = .milliseconds(500)
     /// The size limit of a record batch; an atomic change must fit in one.
     package var maxBatchBytes = 960 << 10
 

@@ -21,11 +21,11 @@ extension ControllerState {
         for change in changes { try change.validate() }
         var changes = changes
         if image.featureLevel < MetadataFeatures.bytewisePrincipals {
-            try refuseEquivalentNames(in: changes)
+            try rejectEquivalentNames(in: changes)
         } else if let saltKey, image.access.saltKey == nil, !changes.isEmpty {
             changes.append(.saltKey(saltKey))
         }
-        var draft = MetadataDraft(image: image, options: options)
+        var draft = MetadataChangeBuilder(image: image, options: options)
         draft.append(changes.map { MetadataRecord.access($0) })
         guard draft.fits else {
             throw Failure(.invalidRequest, "the changes are too large for one request; split it")
@@ -41,7 +41,7 @@ extension ControllerState {
 
     /// X9: principals are compared bytewise. Rejects a change that this metadata level would apply to another
     /// principal.
-    private func refuseEquivalentNames(in changes: [AccessChange]) throws(Failure) {
+    private func rejectEquivalentNames(in changes: [AccessChange]) throws(Failure) {
         var access = image.access
         for change in changes {
             guard access.legacyMeaning(of: change) == nil else {

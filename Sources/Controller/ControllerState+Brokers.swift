@@ -55,14 +55,14 @@ package struct RegistrationReply: Equatable, Sendable {
     /// Whether the broker may have lost logs together with their directory.
     package var hasLostDirectories = false
     /// The number of partitions whose only leader candidate is this broker, although it may lack their newest records.
-    package var lastCandidateOf = 0
+    package var soleCandidateCount = 0
 
     package init(
-        epoch: BrokerEpoch, hasLostDirectories: Bool = false, lastCandidateOf: Int = 0
+        epoch: BrokerEpoch, hasLostDirectories: Bool = false, soleCandidateCount: Int = 0
     ) {
         self.epoch = epoch
         self.hasLostDirectories = hasLostDirectories
-        self.lastCandidateOf = lastCandidateOf
+        self.soleCandidateCount = soleCandidateCount
     }
 }
 
@@ -114,10 +114,10 @@ extension ControllerState {
         _ request: RegistrationRequest, now: MonotonicTime
     ) throws(Failure) -> ControllerResult<RegistrationReply> {
         try check(request)
-        var draft = MetadataDraft(image: image, options: options, readiness: readiness)
+        var draft = MetadataChangeBuilder(image: image, options: options, readiness: readiness)
         let known = image.brokers[request.broker]
         if let known, known.incarnation == request.incarnation {
-            touch(known.id, epoch: known.epoch, now: now)
+            renewSession(known.id, epoch: known.epoch, now: now)
             return draft.result(
                 RegistrationReply(
                     epoch: known.epoch, hasLostDirectories: !known.lostDirectories.isEmpty))
@@ -125,13 +125,14 @@ extension ControllerState {
         let stoppedCleanly = known.map { request.previousEpoch == $0.epoch } ?? false
         // C2: no second incarnation during a valid session, unless the first has provably shut down.
         if let known, !stoppedCleanly, hasValidSession(known.id, at: now) {
-            throw refusal(of: request.incarnation, whileHeldBy: known)
+            throw rejection(of: request.incarnation, whileHeldBy: known)
         }
 
-        let standing = DirectoryStanding(of: request, after: known)
+        let directoryStatus = DirectoryStatus(of: request, after: known)
         let comparesLogs = eligibleLeaderWait > .zero
         // A lost directory changes no partition here: the broker reports which logs were in it (S12).
-        var reply = RegistrationReply(epoch: .none, hasLostDirectories: !standing.lost.isEmpty)
+        var reply = RegistrationReply(
+            epoch: .none, hasLostDirectories: !directoryStatus.lost.isEmpty)
         // C5: the broker leaves every ISR in the change that registers it.
         draft.retire(
             request.broker, because: .brokerRestarted,
@@ -143,8 +144,9 @@ extension ControllerState {
                         id: request.broker, incarnation: request.incarnation, epoch: reply.epoch,
                         host: request.host, port: request.port,
                         otherListeners: request.otherListeners, rack: request.rack,
-                        directories: request.directories, offlineDirectories: standing.offline,
-                        lostDirectories: standing.lost,
+                        directories: request.directories,
+                        offlineDirectories: directoryStatus.offline,
+                        lostDirectories: directoryStatus.lost,
                         featureLevels: request.minFeatureLevel...request.maxFeatureLevel))
             }
         ) { [image, flushPolicyChanges] id, update in
@@ -160,12 +162,12 @@ extension ControllerState {
                         && flushPolicyChanges.isSettled(topic: topic, at: now)
                 } ?? false)
             switch trust {
-            case .whole:
+            case .complete:
                 let isProven = stoppedCleanly && !wasOffline && !request.isDirectoryBehind
                 if comparesLogs, !isProven { update.unproven = request.broker }
             case .mayLackNewest where update.state.isOnlyCandidate(request.broker):
                 // No other replica could have more records.
-                reply.lastCandidateOf += 1
+                reply.soleCandidateCount += 1
             case .mayLackNewest: update.distrusted = request.broker
             }
         }
@@ -176,10 +178,10 @@ extension ControllerState {
 
     /// Returns the error for a second incarnation: retriable while the first may be dead, final once it is known to be
     /// alive.
-    private mutating func refusal(
+    private mutating func rejection(
         of incarnation: UniqueID, whileHeldBy known: BrokerRegistration
     ) -> Failure {
-        guard sessions[known.id]?.rivals.isProvenAlive(to: incarnation) == true else {
+        guard sessions[known.id]?.duplicates.isProvenAlive(to: incarnation) == true else {
             return Failure(
                 .brokerNotAvailable,
                 "the previous process of broker \(known.id) at \(known.host):\(known.port) still has a "
@@ -264,15 +266,15 @@ extension ControllerState {
                 "broker \(request.broker) is registered with epoch \(broker.epoch), "
                     + "not \(request.epoch); a newer process holds this id")
         }
-        touch(broker.id, epoch: broker.epoch, now: now)
+        renewSession(broker.id, epoch: broker.epoch, now: now)
         let applied = max(request.appliedOffset, sessions[broker.id]?.appliedOffset ?? 0)
         sessions[broker.id]?.appliedOffset = applied
 
-        var draft = MetadataDraft(image: image, options: options, readiness: readiness)
+        var draft = MetadataChangeBuilder(image: image, options: options, readiness: readiness)
         var reply = HeartbeatReply(
             isFenced: broker.fenced, isCaughtUp: applied.rawValue > broker.epoch.rawValue)
         if request.wantsShutdown {
-            reply.shouldShutDown = stop(broker, &draft)
+            reply.shouldShutDown = advanceShutdown(broker, &draft)
             reply.isFenced = draft.image.brokers[broker.id]?.fenced ?? true
         } else if request.wantsFence {
             if !broker.fenced { draft.fence(broker) }
@@ -281,7 +283,7 @@ extension ControllerState {
             // C4: unfenced only after applying its own registration, whose offset is the broker epoch.
             draft.append(
                 .brokerChange(BrokerChange(id: broker.id, epoch: broker.epoch, fenced: false)))
-            draft.settlePartitions(on: broker.id)
+            draft.reconcilePartitions(on: broker.id)
             reply.isFenced = false
         }
         readiness.update(
@@ -295,8 +297,8 @@ extension ControllerState {
     }
 
     /// Advances a controlled shutdown; returns `true` once the broker may exit.
-    private mutating func stop(
-        _ broker: BrokerRegistration, _ draft: inout MetadataDraft
+    private mutating func advanceShutdown(
+        _ broker: BrokerRegistration, _ draft: inout MetadataChangeBuilder
     ) -> Bool {
         if !broker.inControlledShutdown {
             draft.retire(
@@ -322,11 +324,11 @@ extension ControllerState {
         return true
     }
 
-    private mutating func touch(_ broker: NodeID, epoch: BrokerEpoch, now: MonotonicTime) {
+    private mutating func renewSession(_ broker: NodeID, epoch: BrokerEpoch, now: MonotonicTime) {
         var session = Session(epoch: epoch, deadline: now)
         if let known = sessions[broker], known.epoch == epoch { session = known }
         session.deadline = now + options.node.brokerSessionTimeout
-        session.rivals.holderSpoke(now: now)
+        session.duplicates.recordHeartbeat(now: now)
         sessions[broker] = session
     }
 
@@ -358,7 +360,7 @@ extension ControllerState {
                     + "(\(first.joined(separator: ", "))\(hosted.count > 3 ? " ..." : "")); move them "
                     + "to other brokers first: millrace partition reassign --drain \(id)")
         }
-        var draft = MetadataDraft(image: image, options: options)
+        var draft = MetadataChangeBuilder(image: image, options: options)
         draft.append(.unregisterBroker(id, epoch: broker.epoch))
         for name in (image.configs[.broker(id)] ?? [:]).keys.sorted() {
             draft.append(

@@ -51,7 +51,7 @@ extension ControllerState {
                     ConfigChange(resource: resource, name: alteration.name, value: value))
             }
         }
-        var draft = MetadataDraft(image: image, options: options)
+        var draft = MetadataChangeBuilder(image: image, options: options)
         draft.change(configs: changes)
         try check(draft.image, resource)
         return draft.result(())
@@ -104,12 +104,12 @@ extension ControllerState {
                     .invalidConfig, "\(definition.name) is not a list; set it or delete it")
             }
             // Invalid items are rejected even if they would change nothing.
-            if let problem = definition.problem(with: items) {
+            if let problem = definition.validationError(for: items) {
                 throw Failure(.invalidConfig, problem)
             }
-            let named = ValueForm.items(of: items)
+            let named = ValueFormat.items(of: items)
             let known = image.configEntry(definition, of: resource, options: options).value
-            var list = ValueForm.items(of: known)
+            var list = ValueFormat.items(of: known)
             if case .append = operation {
                 list += named.filter { !list.contains($0) }
             } else {
@@ -123,7 +123,7 @@ extension ControllerState {
             }
             value = list.joined(separator: ",")
         }
-        if let problem = definition.problem(with: value) {
+        if let problem = definition.validationError(for: value) {
             throw Failure(.invalidConfig, problem)
         }
         return value
@@ -190,7 +190,7 @@ extension MetadataImage {
     }
 }
 
-extension MetadataDraft {
+extension MetadataChangeBuilder {
     /// Appends config changes and the partition changes that they cause.
     ///
     /// Lowering `min.insync.replicas` can empty the ELR, whose members will lack what the smaller ISR commits (C8). The
@@ -204,7 +204,7 @@ extension MetadataDraft {
         maySplit = true
         for id in affected {
             guard let name = image.topics[id.topic]?.name else { continue }
-            settle(id) { update in
+            reconcile(id) { update in
                 update.minInSyncReplicas = next.image.minInSyncReplicas(
                     topic: name, replicas: update.state.settledReplicas.count)
             }

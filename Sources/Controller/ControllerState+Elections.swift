@@ -41,7 +41,7 @@ package struct ElectionRequest: Equatable, Sendable {
 package struct ElectionOutcome: Sendable {
     package var partition: ElectionRequest.Partition
     /// Why no election took place; `nil` on success.
-    package var refusal: Failure?
+    package var failure: Failure?
     package var leader: NodeID?
 }
 
@@ -55,14 +55,14 @@ extension ControllerState {
         let settings = image.settings(of: .clusterDefault, node: options.node)
         guard settings.leaderRebalance,
             now - balancedAt >= .seconds(settings.leaderImbalanceCheckInterval)
-        else { return MetadataDraft(image: image, options: options).result(0) }
+        else { return MetadataChangeBuilder(image: image, options: options).result(0) }
         balancedAt = now
         return electPreferred(limit: limit, percentage: settings.leaderImbalancePercentage)
     }
 
     /// Moves leaderships from brokers that their peers can't reach to ready replicas, at most `limit` of them (C16).
     package func replaceUnreachableLeaders(limit: Int) -> ControllerResult<Int> {
-        var draft = MetadataDraft(image: image, options: options, readiness: readiness)
+        var draft = MetadataChangeBuilder(image: image, options: options, readiness: readiness)
         draft.reason = .leaderUnreachable
         func mayLead(_ broker: NodeID) -> Bool { readiness.mayLead(broker, in: image) }
         var count = 0
@@ -75,11 +75,11 @@ extension ControllerState {
                         && !state.unprovenReplicas.contains($0)
                 }
                 if state.isr.contains(where: mayLead) {
-                    draft.settle(id) { $0.replacesLeader = true }
+                    draft.reconcile(id) { $0.replacesLeader = true }
                 } else if hasEligibleSuccessor {
                     // The followers could not fetch and have left the ISR. Nothing was committed since, so the ELR
                     // has everything (C9), as it does when the leader is fenced.
-                    draft.settle(id) { $0.proposedISR = [] }
+                    draft.reconcile(id) { $0.proposedISR = [] }
                 } else {
                     continue
                 }
@@ -93,14 +93,14 @@ extension ControllerState {
     ///
     /// - Parameter percentage: the leader imbalance per broker that is tolerated.
     package func electPreferred(limit: Int, percentage: Int64 = 0) -> ControllerResult<Int> {
-        var draft = MetadataDraft(image: image, options: options)
+        var draft = MetadataChangeBuilder(image: image, options: options)
         draft.reason = .preferred
         let entitled = percentage > 0 ? brokersLacking(moreThan: percentage) : nil
         let candidates = image.displaced.filter { id in
             guard let preferred = image.partition(id)?.preferredLeader else { return false }
             return readiness.mayLead(preferred, in: image) && entitled?.contains(preferred) ?? true
         }.smallest(limit)
-        for id in candidates { draft.settle(id) { $0.prefersFirstReplica = true } }
+        for id in candidates { draft.reconcile(id) { $0.prefersFirstReplica = true } }
         return draft.result(candidates.count)
     }
 
@@ -134,7 +134,7 @@ extension ControllerState {
                 .invalidRequest,
                 "an unclean election may lose records, so it must name its partitions")
         }
-        var draft = MetadataDraft(image: image, options: options)
+        var draft = MetadataChangeBuilder(image: image, options: options)
         draft.maySplit = true
         var outcomes: [ElectionOutcome] = []
         let partitions =
@@ -155,7 +155,7 @@ extension ControllerState {
                 }
                 outcome.leader = draft.image.partition(id)?.leader
             } catch {
-                outcome.refusal = error
+                outcome.failure = error
             }
             outcomes.append(outcome)
         }
@@ -163,7 +163,7 @@ extension ControllerState {
     }
 
     private func electPreferred(
-        _ id: TopicPartition, in draft: inout MetadataDraft
+        _ id: TopicPartition, in draft: inout MetadataChangeBuilder
     ) throws(Failure) {
         guard let state = draft.image.partition(id), let preferred = state.preferredLeader else {
             return
@@ -187,11 +187,11 @@ extension ControllerState {
                 .preferredLeaderNotAvailable,
                 "its preferred leader is not ready: \(readiness.reason(preferred, in: image))")
         }
-        draft.settle(id) { $0.prefersFirstReplica = true }
+        draft.reconcile(id) { $0.prefersFirstReplica = true }
     }
 
     private func electUnclean(
-        _ id: TopicPartition, in draft: inout MetadataDraft, _ ends: [NodeID: LogEnd]
+        _ id: TopicPartition, in draft: inout MetadataChangeBuilder, _ ends: [NodeID: LogEnd]
     ) throws(Failure) {
         guard let state = draft.image.partition(id) else { return }
         if let leader = state.leader {
@@ -208,8 +208,8 @@ extension ControllerState {
                 "none of its replicas can be used; start one of the brokers "
                     + state.replicas.map(String.init).joined(separator: ", "))
         }
-        winner.isOverdue = winner.unheard.contains(where: state.eligibleLeaderReplicas.contains)
-        draft.settle(id) { $0.choice = winner }
+        winner.isOverdue = winner.unreported.contains(where: state.eligibleLeaderReplicas.contains)
+        draft.reconcile(id) { $0.choice = winner }
     }
 }
 

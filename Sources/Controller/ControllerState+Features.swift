@@ -4,7 +4,7 @@ import HashTreeCollections
 import Metadata
 
 /// The levels of `metadata.version` that nodes have reported as supported.
-package struct HeardLevels: Equatable, Sendable {
+package struct ReportedLevels: Equatable, Sendable {
     /// Every voter of the quorum; `nil` for one that has not reported.
     package var voters: [NodeID: ClosedRange<Int32>?]
     /// The other nodes that have reported, mainly brokers.
@@ -50,14 +50,14 @@ extension ControllerState {
     ///
     /// - Parameter saltKey: random bytes, which become `AccessImage.saltKey` with the level that can store them.
     package func updateFeatures(
-        _ updates: [FeatureUpdate], heard: HeardLevels, saltKey: [UInt8]? = nil
+        _ updates: [FeatureUpdate], reported: ReportedLevels, saltKey: [UInt8]? = nil
     ) throws(Failure) -> ControllerResult<[FeatureDescription]> {
         guard Set(updates.map(\.name)).count == updates.count else {
             throw Failure(.invalidRequest, "a feature is listed twice; list it once")
         }
-        var draft = MetadataDraft(image: image, options: options)
+        var draft = MetadataChangeBuilder(image: image, options: options)
         for update in updates {
-            let level = try checked(update, heard)
+            let level = try checked(update, reported)
             if level != image.features[update.name] {
                 draft.append(.featureLevel(name: update.name, level: level))
             }
@@ -66,12 +66,12 @@ extension ControllerState {
         if let saltKey, image.featureLevel < needed, draft.image.featureLevel >= needed {
             draft.append(.access(.saltKey(saltKey)))
         }
-        return draft.result(Self.describe(draft.image, nodeLevels(heard)))
+        return draft.result(Self.describe(draft.image, nodeLevels(reported)))
     }
 
     /// Every feature with its level, in the speculative image.
-    package func describeFeatures(heard: HeardLevels) -> [FeatureDescription] {
-        Self.describe(image, nodeLevels(heard))
+    package func describeFeatures(reported: ReportedLevels) -> [FeatureDescription] {
+        Self.describe(image, nodeLevels(reported))
     }
 
     private static func describe(
@@ -89,7 +89,7 @@ extension ControllerState {
     }
 
     private func checked(
-        _ update: FeatureUpdate, _ heard: HeardLevels
+        _ update: FeatureUpdate, _ reported: ReportedLevels
     ) throws(Failure) -> Int32 {
         func fail(_ reason: String) -> Failure {
             Failure(.featureUpdateFailed, reason)
@@ -102,7 +102,7 @@ extension ControllerState {
                 ?? "there are: \(names.joined(separator: ", "))"
             throw fail("there is no feature '\(name)'; \(advice)")
         }
-        let nodes = nodeLevels(heard)
+        let nodes = nodeLevels(reported)
         let current = image.features[name] ?? 0
         let level: Int32
         if let wanted = update.level {
@@ -124,12 +124,12 @@ extension ControllerState {
         for node in nodes {
             guard let levels = node.levels else {
                 throw fail(
-                    "\(node.what) has not reported which levels of \(name) it supports; "
+                    "\(node.label) has not reported which levels of \(name) it supports; "
                         + "\(node.remedy)")
             }
             guard levels.contains(level) else {
                 throw fail(
-                    "\(node.what) supports \(name) \(levels.text) and not \(level); upgrade it"
+                    "\(node.label) supports \(name) \(levels.text) and not \(level); upgrade it"
                         + (node.isBroker ? ", or unregister it" : ", or remove it from the voters"))
             }
         }
@@ -142,20 +142,20 @@ extension ControllerState {
         var isBroker: Bool
         var levels: ClosedRange<Int32>?
 
-        var what: String { isBroker ? "broker \(id)" : "controller \(id)" }
+        var label: String { isBroker ? "broker \(id)" : "controller \(id)" }
         var remedy: String {
             isBroker ? "start it, or unregister it" : "start it, or remove it from the voters"
         }
     }
 
-    private func nodeLevels(_ heard: HeardLevels) -> [NodeLevels] {
-        let voters = heard.voters.sorted { $0.key < $1.key }.map { id, levels in
+    private func nodeLevels(_ reported: ReportedLevels) -> [NodeLevels] {
+        let voters = reported.voters.sorted { $0.key < $1.key }.map { id, levels in
             NodeLevels(id: id, isBroker: false, levels: levels)
         }
         let brokers = image.brokers.values.sorted { $0.id < $1.id }.map { broker in
             NodeLevels(
                 id: broker.id, isBroker: true,
-                levels: broker.featureLevels ?? heard.observers[broker.id])
+                levels: broker.featureLevels ?? reported.observers[broker.id])
         }
         return voters + brokers
     }

@@ -11,7 +11,7 @@ extension ControllerState {
     package func repairInternalConfigs() -> ControllerResult<[String]>? {
         let topics = uncompactedInternalTopics
         guard !topics.isEmpty else { return nil }
-        var draft = MetadataDraft(image: image, options: options)
+        var draft = MetadataChangeBuilder(image: image, options: options)
         for topic in topics {
             for (name, value) in internalTopicConfigs.sorted(by: { $0.key < $1.key })
             where name == Settings.all.cleanupPolicy.name
@@ -30,7 +30,7 @@ extension ControllerState {
     package mutating func growInternalTopics(
         now: MonotonicTime
     ) -> ControllerResult<[ReassignmentPlanner.Move]>? {
-        guard now >= balance.restsUntil, let intended = internalReplicationFactor else {
+        guard now >= balance.pausedUntil, let intended = internalReplicationFactor else {
             return nil
         }
         let brokers = balanceSnapshot.brokers

@@ -17,9 +17,9 @@ extension ControllerState {
 
     private func limit(of owner: Principal) -> Int {
         // Without authorization, or below that level, the anonymous principal owns every topic.
-        let isEverybody =
+        let isSharedByAll =
             options.node.authorization != .enforce || image.featureLevel < MetadataFeatures.owners
-        return owner == .anonymous && isEverybody
+        return owner == .anonymous && isSharedByAll
             ? clusterLimit : clusterLimit * settings.maxPercentPerPrincipal / 100
     }
 
@@ -28,9 +28,9 @@ extension ControllerState {
     /// - Throws: `POLICY_VIOLATION`.
     func checkLimits(adding count: Int, to topic: String, of owner: Principal) throws(Failure) {
         guard !InternalTopics.contains(topic) else { return }
-        if replicaCount + count > clusterLimit { throw Self.refusal(of: count, clusterUsage) }
+        if replicaCount + count > clusterLimit { throw Self.rejection(of: count, clusterUsage) }
         if (image.ownedReplicas[owner] ?? 0) + count > limit(of: owner) {
-            throw Self.refusal(of: count, usage(of: owner))
+            throw Self.rejection(of: count, usage(of: owner))
         }
     }
 
@@ -45,7 +45,7 @@ extension ControllerState {
         let limit = settings.maxBrokerPartitions
         for (broker, count) in added.sorted(by: { $0.key < $1.key })
         where image.replicaCount(of: broker) + count > limit {
-            throw Self.refusal(
+            throw Self.rejection(
                 of: count,
                 "broker \(broker) has \(image.replicaCount(of: broker)) of \(limit); choose other "
                     + "brokers, or raise \(Self.setting)")
@@ -73,7 +73,7 @@ extension ControllerState {
             + Settings.all.maxPercentPerPrincipal.name
     }
 
-    private static func refusal(of count: Int, _ reason: String) -> Failure {
+    private static func rejection(of count: Int, _ reason: String) -> Failure {
         Failure(
             status: .resourceExhausted, code: .policyViolation,
             "\(counted(count, "replica")) can't be added: \(reason)")

@@ -25,11 +25,11 @@ extension ControllerState {
                 .staleBrokerEpoch, "broker \(id) is not registered with epoch \(epoch)")
         }
         let first = image.nextProducerID
-        let (next, isOver) = first.addingReportingOverflow(Int64(ProducerIDBlock.size))
-        guard !isOver else {
+        let (next, overflow) = first.addingReportingOverflow(Int64(ProducerIDBlock.size))
+        guard !overflow else {
             throw Failure(.unknownServerError, "the producer ids are exhausted")
         }
-        var draft = MetadataDraft(image: image, options: options)
+        var draft = MetadataChangeBuilder(image: image, options: options)
         // C14: no block is issued twice, because the reply waits until this record is committed.
         draft.append(.producerIDs(broker: id, epoch: epoch, next: next))
         return draft.result(ProducerIDBlock(first: first, count: ProducerIDBlock.size))

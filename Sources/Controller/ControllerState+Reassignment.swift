@@ -30,7 +30,7 @@ package struct ReassignmentRequest: Equatable, Sendable {
 package struct ReassignmentOutcome: Sendable {
     package var partition: ElectionRequest.Partition
     /// Why nothing changed; `nil` on success.
-    package var refusal: Failure?
+    package var failure: Failure?
 }
 
 extension ControllerState {
@@ -40,31 +40,32 @@ extension ControllerState {
     /// join the ISR, and `PartitionUpdate` removes the old ones when the last has joined.
     /// - Parameter isBalancing: whether the load balancer, not an operator, requests the moves.
     package func reassign(
-        _ wishes: [ReassignmentRequest], isBalancing: Bool = false
+        _ requests: [ReassignmentRequest], isBalancing: Bool = false
     ) throws(Failure) -> ControllerResult<[ReassignmentOutcome]> {
-        guard wishes.count <= Settings.maxPartitions else {
+        guard requests.count <= Settings.maxPartitions else {
             throw Failure(
                 .invalidRequest,
                 "a request may reassign at most \(Settings.maxPartitions) partitions")
         }
-        var draft = MetadataDraft(image: image, options: options, readiness: readiness)
+        var draft = MetadataChangeBuilder(image: image, options: options, readiness: readiness)
         draft.maySplit = true
         draft.reason = .reassigned
         var outcomes: [ReassignmentOutcome] = []
-        for wish in wishes {
-            var outcome = ReassignmentOutcome(partition: wish.partition)
+        for request in requests {
+            var outcome = ReassignmentOutcome(partition: request.partition)
             do throws(Failure) {
-                let id = try image.id(of: wish.partition)
+                let id = try image.id(of: request.partition)
                 guard let state = draft.image.partition(id) else { continue }
-                try check(wish, state, in: draft.image)
-                draft.settle(id) { update in
-                    update.isPinned = isPinned(after: wish, state)
-                    guard wish.pinning != .release else { return }
-                    update.newTarget = wish.replicas.isEmpty ? state.settledReplicas : wish.replicas
+                try check(request, state, in: draft.image)
+                draft.reconcile(id) { update in
+                    update.isPinned = isPinned(after: request, state)
+                    guard request.pinning != .release else { return }
+                    update.newTarget =
+                        request.replicas.isEmpty ? state.settledReplicas : request.replicas
                     update.isBalancing = isBalancing
                 }
             } catch {
-                outcome.refusal = error
+                outcome.failure = error
             }
             outcomes.append(outcome)
         }
@@ -72,35 +73,35 @@ extension ControllerState {
     }
 
     /// `nil` if the request does not change whether the partition is pinned.
-    private func isPinned(after wish: ReassignmentRequest, _ state: PartitionState) -> Bool? {
+    private func isPinned(after request: ReassignmentRequest, _ state: PartitionState) -> Bool? {
         guard image.featureLevel >= MetadataFeatures.pinnedPartitions else { return nil }
-        if wish.pinning == .release { return false }
-        guard !wish.replicas.isEmpty else { return nil }
+        if request.pinning == .release { return false }
+        guard !request.replicas.isEmpty else { return nil }
         // Otherwise `growInternalTopics` would add the replicas again at once.
         let shrinksInternalTopic =
-            InternalTopics.contains(wish.partition.topic)
-            && wish.replicas.count < state.finalReplicas.count
-        return wish.pinning == .pin || shrinksInternalTopic ? true : nil
+            InternalTopics.contains(request.partition.topic)
+            && request.replicas.count < state.finalReplicas.count
+        return request.pinning == .pin || shrinksInternalTopic ? true : nil
     }
 
     private func check(
-        _ wish: ReassignmentRequest, _ state: PartitionState, in image: MetadataImage
+        _ request: ReassignmentRequest, _ state: PartitionState, in image: MetadataImage
     ) throws(Failure) {
-        if wish.pinning == .release {
-            guard !wish.replicas.isEmpty else { return }
+        if request.pinning == .release {
+            guard !request.replicas.isEmpty else { return }
             throw Failure(.invalidRequest, "a request to unpin a partition must not list replicas")
         }
         let settled = state.settledReplicas
-        guard !wish.replicas.isEmpty else {
+        guard !request.replicas.isEmpty else {
             guard state.isBeingReassigned else {
                 throw Failure(.noReassignmentInProgress, "it is not being reassigned")
             }
-            return try checkAbandons(state.addingReplicas, of: state, wish, in: image)
+            return try checkRemoval(state.addingReplicas, of: state, request, in: image)
         }
-        guard Set(wish.replicas).count == wish.replicas.count else {
+        guard Set(request.replicas).count == request.replicas.count else {
             throw Failure(.invalidRequest, "a broker is listed twice")
         }
-        for broker in wish.replicas where !settled.contains(broker) {
+        for broker in request.replicas where !settled.contains(broker) {
             guard let registration = image.brokers[broker] else {
                 throw Failure(.invalidRequest, "broker \(broker) is not registered")
             }
@@ -117,15 +118,16 @@ extension ControllerState {
                         + "\(broker)` changes that")
             }
         }
-        try checkAbandons(
-            state.addingReplicas.filter { !wish.replicas.contains($0) }, of: state, wish, in: image)
+        try checkRemoval(
+            state.addingReplicas.filter { !request.replicas.contains($0) }, of: state, request,
+            in: image)
     }
 
     /// C19: rejects dropping newly added replicas if too few in-sync replicas would remain.
     ///
     /// The brokers of the original replicas may have failed since the reassignment started.
-    private func checkAbandons(
-        _ abandoned: [NodeID], of state: PartitionState, _ wish: ReassignmentRequest,
+    private func checkRemoval(
+        _ abandoned: [NodeID], of state: PartitionState, _ request: ReassignmentRequest,
         in image: MetadataImage
     ) throws(Failure) {
         guard abandoned.contains(where: { (state.isr + state.eligibleLeaderReplicas).contains($0) })
@@ -136,7 +138,7 @@ extension ControllerState {
             !abandoned.contains($0) && !state.unprovenReplicas.contains($0)
         }
         let minimum = image.minInSyncReplicas(
-            topic: wish.partition.topic, replicas: state.settledReplicas.count)
+            topic: request.partition.topic, replicas: state.settledReplicas.count)
         guard isr.count >= min(minimum, state.isr.count), !isr.isEmpty || !eligible.isEmpty else {
             throw Failure(
                 .invalidRequest,

@@ -9,7 +9,7 @@ package struct ReplicaReport: Equatable, Sendable {
         /// The log is unusable for now, but its data may be intact.
         case offline
         /// Committed records are known to be missing or corrupt.
-        case damaged
+        case corrupt
         /// The disk is full; the replica can be read, and leads only if no other can.
         case full
         /// The log is usable again.
@@ -57,7 +57,7 @@ package struct ReplicaReportReply: Equatable, Sendable {
     package var newlyOffline = 0
     package var newlyOnline = 0
     /// The number of reported replicas that are corrupt.
-    package var damaged = 0
+    package var corrupt = 0
     /// The number of reported replicas that have lost their log.
     package var lost = 0
     /// The number of partitions that became leaderless.
@@ -81,23 +81,23 @@ extension ControllerState {
                 .invalidRequest,
                 "a report may cover at most \(Settings.maxPartitions) replicas")
         }
-        var draft = MetadataDraft(image: image, options: options, readiness: readiness)
+        var draft = MetadataChangeBuilder(image: image, options: options, readiness: readiness)
         draft.maySplit = true
         var reply = ReplicaReportReply()
         reply.errors.reserveCapacity(report.replicas.count)
         for replica in report.replicas {
-            let error = Self.take(replica, of: report.broker, in: &draft, noting: &reply)
+            let error = Self.apply(replica, of: report.broker, in: &draft, updating: &reply)
             reply.errors.append(error)
             guard error == nil, let end = replica.logEnd else { continue }
-            logComparisons.note(end, of: report.broker, epoch: report.epoch, for: replica.id)
+            logComparisons.record(end, of: report.broker, epoch: report.epoch, for: replica.id)
         }
         return draft.result(reply)
     }
 
     /// Applies the report of one replica, and returns the error if it is rejected.
-    private static func take(
-        _ replica: ReplicaReport.Replica, of broker: NodeID, in draft: inout MetadataDraft,
-        noting reply: inout ReplicaReportReply
+    private static func apply(
+        _ replica: ReplicaReport.Replica, of broker: NodeID, in draft: inout MetadataChangeBuilder,
+        updating reply: inout ReplicaReportReply
     ) -> ErrorCode? {
         guard draft.image.topics[replica.id.topic] != nil else { return .unknownTopicID }
         guard let before = draft.image.partition(replica.id) else {
@@ -106,20 +106,20 @@ extension ControllerState {
         guard before.replicas.contains(broker) else { return .notLeaderOrFollower }
         guard let state = replica.state else { return .invalidRequest }
         if let epoch = replica.logEpoch, epoch > before.leaderEpoch {
-            draft.distrustCandidates(of: replica.id)
+            draft.clearCandidates(of: replica.id)
         }
         let wasOffline = before.offlineReplicas.contains(broker)
         let isFenced = draft.image.brokers[broker]?.fenced ?? true
         draft.reason = state == .online ? .replicaOnline : .replicaOffline
         if replica.isLost { reply.lost += 1 }
-        draft.settle(replica.id) { update in
+        draft.reconcile(replica.id) { update in
             guard state != .full else {
                 update.full = broker
                 return
             }
             update.offlineReplicas.removeAll { $0 == broker }
             if state != .online { update.offlineReplicas.append(broker) }
-            if state == .damaged { update.damaged = broker }
+            if state == .corrupt { update.corrupt = broker }
             // A delayed report must not discredit the records that the replica has fetched since.
             if replica.isLost, isFenced || wasOffline { update.distrusted = broker }
         }
@@ -128,9 +128,9 @@ extension ControllerState {
             let isOffline =
                 draft.image.partition(replica.id)?.offlineReplicas.contains(broker) ?? false
             if isOffline, !wasOffline { reply.newlyOffline += 1 }
-        case .offline, .damaged:
+        case .offline, .corrupt:
             if !wasOffline { reply.newlyOffline += 1 }
-            if state == .damaged { reply.damaged += 1 }
+            if state == .corrupt { reply.corrupt += 1 }
         case .online:
             if wasOffline { reply.newlyOnline += 1 }
         }

@@ -102,7 +102,7 @@ extension ControllerState {
                 "another topic '\(topic.name)' exists now; restore the old one under another name"
                     + " with --as, or delete the new one first")
         }
-        var draft = MetadataDraft(image: image, options: options)
+        var draft = MetadataChangeBuilder(image: image, options: options)
         draft.append(.topic(id: topic.id, name: topic.name))
         var configs = [
             Settings.all.cleanupPolicy.name: "delete", Settings.all.retentionBytes.name: "-1",
@@ -122,11 +122,11 @@ extension ControllerState {
             draft.append(.producerIDs(broker: -1, epoch: .none, next: next))
         }
         var partitions: [RestoredTopic.Partition] = []
-        let everybody = Array(Set(topic.copies.map(\.broker))).sorted()
+        let allBrokers = Array(Set(topic.copies.map(\.broker))).sorted()
         for number in 0...(copies.keys.max() ?? 0) {
             let restored = RestoredPartition(copies[number] ?? [], partition: number)
-            let replicas = restored?.replicas ?? everybody
-            let isr = restored?.isr ?? everybody
+            let replicas = restored?.replicas ?? allBrokers
+            let isr = restored?.isr ?? allBrokers
             draft.append(
                 .partition(
                     TopicPartition(topic: topic.id, partition: number),
@@ -184,7 +184,7 @@ extension ControllerState {
     private func restoreEpochs(
         of topic: TopicImage, _ copies: [Int32: [LostTopic.Copy]]
     ) throws(Failure) -> ControllerResult<RestoredTopic> {
-        var draft = MetadataDraft(image: image, options: options)
+        var draft = MetadataChangeBuilder(image: image, options: options)
         draft.maySplit = true
         var partitions: [RestoredTopic.Partition] = []
         for (number, copies) in copies.sorted(by: { $0.key < $1.key }) {
@@ -207,7 +207,7 @@ extension ControllerState {
                         }, leaderEpoch: max(restored.leaderEpoch, state.leaderEpoch.next),
                         electionReason: .restored)))
             // The new ISR may complete a reassignment, and nothing else would trigger that.
-            draft.settle(id) { $0.mayLeaderLackRecords = true }
+            draft.reconcile(id) { $0.mayLeaderLackRecords = true }
             let settled = draft.image.partition(id)
             partitions.append(
                 RestoredTopic.Partition(

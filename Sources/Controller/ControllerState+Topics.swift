@@ -46,7 +46,7 @@ extension ControllerState {
         if let known = image.topic(named: topic.name) {
             if topic.request != nil, known.request == topic.request {
                 // A retry: the response to the first attempt was lost.
-                let draft = MetadataDraft(image: image, options: options)
+                let draft = MetadataChangeBuilder(image: image, options: options)
                 return draft.result(
                     CreatedTopic(
                         id: known.id, name: known.name, partitions: known.partitions.count,
@@ -65,7 +65,7 @@ extension ControllerState {
         // C12: topics are their ids. The caller never chooses the id, or a late retry after a deletion could reuse it.
         var id = TopicID.random(using: &generator)
         while image.topics[id] != nil { id = TopicID.random(using: &generator) }
-        var draft = MetadataDraft(image: image, options: options)
+        var draft = MetadataChangeBuilder(image: image, options: options)
         draft.append(.topic(id: id, name: topic.name, request: topic.request, owner: topic.owner))
         var configs = topic.configs
         let minimum = Settings.all.minInSyncReplicas
@@ -129,14 +129,14 @@ extension ControllerState {
                 throw Failure(
                     .inconsistentTopicID, "topic id \(expected) does not belong to '\(name)'")
             }
-            return MetadataDraft(image: image, options: options).result(expected)
+            return MetadataChangeBuilder(image: image, options: options).result(expected)
         }
         guard let id = image.topicIDs[name] else {
             throw Failure(
                 .unknownTopicOrPartition,
                 "there is no topic '\(name)'; list them with: millrace topic list")
         }
-        var draft = MetadataDraft(image: image, options: options)
+        var draft = MetadataChangeBuilder(image: image, options: options)
         draft.append(.removeTopic(id))
         return draft.result(id)
     }
@@ -277,8 +277,8 @@ extension ControllerState {
                 throw fail("has \(replicas.count) brokers; give each partition the same number")
             }
             guard Set(replicas).count == size else { throw fail("names a broker twice") }
-            if let stranger = replicas.first(where: { image.brokers[$0] == nil }) {
-                throw fail("names broker \(stranger), which is not registered")
+            if let unregistered = replicas.first(where: { image.brokers[$0] == nil }) {
+                throw fail("names broker \(unregistered), which is not registered")
             }
             if let cordoned = replicas.first(where: image.isCordoned) {
                 throw fail("names broker \(cordoned), which is cordoned")

@@ -19,7 +19,7 @@ package struct ControllerState: Sendable {
         /// The end offset of the leader moves for its controlled shutdown.
         var shutdownOffset: Offset?
         /// Other processes that have tried to register with the broker's id.
-        var rivals = RegistrationRivals()
+        var duplicates = DuplicateRegistrations()
     }
 
     package var options: ControllerOptions
@@ -60,12 +60,12 @@ package struct ControllerState: Sendable {
             result.image.nextOffset == image.nextOffset
                 + Int64(result.batches.reduce(0) { $0 + $1.count }),
             "a result was computed at an offset other than \(image.nextOffset)")
-        flushPolicyChanges.note(result.batches.joined(), in: image, now: lastCheck)
+        flushPolicyChanges.track(result.batches.joined(), in: image, now: lastCheck)
         image = result.image
     }
 
     /// Returns a result's reply without its records, for validate-only requests.
-    package func checkOnly<Reply>(_ result: ControllerResult<Reply>) -> ControllerResult<Reply> {
+    package func validateOnly<Reply>(_ result: ControllerResult<Reply>) -> ControllerResult<Reply> {
         ControllerResult(batches: [], reply: result.reply, elections: [], image: image)
     }
 
@@ -88,18 +88,18 @@ package struct ControllerState: Sendable {
     package mutating func expireSessions(now: MonotonicTime) -> ControllerResult<NodeID>? {
         let gap = now - lastCheck
         lastCheck = now
-        if gap > options.longestCheckGap {
+        if gap > options.maxCheckGap {
             // Extends sessions by the pause only. If they were renewed in full, a controller that pauses often would
             // never detect a dead broker.
             for (broker, session) in sessions {
-                sessions[broker]?.deadline = session.deadline + (gap - options.longestCheckGap)
+                sessions[broker]?.deadline = session.deadline + (gap - options.maxCheckGap)
             }
         }
         sessions = sessions.filter { broker, session in
             session.epoch == image.brokers[broker]?.epoch && session.deadline > now
         }
-        let silent = image.brokers.values.filter { !$0.fenced && sessions[$0.id] == nil }
-        guard let broker = silent.min(by: { $0.id < $1.id }) else { return nil }
+        let expired = image.brokers.values.filter { !$0.fenced && sessions[$0.id] == nil }
+        guard let broker = expired.min(by: { $0.id < $1.id }) else { return nil }
         return fence(broker)
     }
 
@@ -115,7 +115,7 @@ package struct ControllerState: Sendable {
     }
 
     private func fence(_ broker: BrokerRegistration) -> ControllerResult<NodeID> {
-        var draft = MetadataDraft(image: image, options: options, readiness: readiness)
+        var draft = MetadataChangeBuilder(image: image, options: options, readiness: readiness)
         draft.fence(broker)
         return draft.result(broker.id)
     }
@@ -125,7 +125,7 @@ package struct ControllerState: Sendable {
     /// It records the initial metadata level of a new cluster, and completes any multi-batch change that the previous
     /// controller left unfinished.
     package func takeOver() -> ControllerResult<Void> {
-        var draft = MetadataDraft(image: image, options: options)
+        var draft = MetadataChangeBuilder(image: image, options: options)
         if image.features[MetadataFeatures.metadataVersion] == nil {
             draft.append(
                 .featureLevel(
@@ -134,7 +134,7 @@ package struct ControllerState: Sendable {
         draft.maySplit = true
         draft.reason = .brokerReturned
         let leaderless = image.unsettled.filter { image.partition($0)?.leader == nil }
-        for id in Set(leaderless).union(image.reassigned).sorted() { draft.settle(id) }
+        for id in Set(leaderless).union(image.reassigned).sorted() { draft.reconcile(id) }
         return draft.result(())
     }
 }

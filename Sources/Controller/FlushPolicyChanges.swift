@@ -15,7 +15,7 @@ struct FlushPolicyChanges: Sendable {
     private var settledAt: [ConfigResource: MonotonicTime] = [:]
 
     /// Tracks the policy changes in `records`, which are about to be applied to `image`.
-    mutating func note(
+    mutating func track(
         _ records: some Sequence<MetadataRecord>, in image: MetadataImage, now: MonotonicTime
     ) {
         for case .config(let change) in records

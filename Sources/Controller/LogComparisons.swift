@@ -9,7 +9,7 @@ package struct LeaderChoice: Equatable, Sendable {
     /// Its log end, beyond which committed records are lost; `nil` if it was not reported.
     package var logEnd: LogEnd?
     /// The candidates that did not report a log end; only they may hold more committed records.
-    package var unheard: [NodeID]
+    package var unreported: [NodeID]
     /// Whether it was chosen before enough candidates reported, after a timeout or at an operator's request.
     package var isOverdue = false
 }
@@ -19,18 +19,18 @@ package struct LeaderChoice: Equatable, Sendable {
 /// This is soft state: replicas repeat their reports, so a new active controller receives them too.
 struct LogComparisons: Sendable {
     /// The candidates of an election, and how long it waits for them.
-    struct Contest {
+    struct Candidates {
         var candidates: [NodeID]
         /// How many of them must report their log end.
         var needed: Int
         /// How long to wait, counted from when the first candidate is live.
-        var patience: Duration
+        var timeout: Duration
     }
 
     /// How long a live replica has to report its log end, and how long an unclean election waits for others.
-    static let patience = Duration.seconds(5)
+    static let reportTimeout = Duration.seconds(5)
     /// How long an election waits for an ELR member whose broker is starting.
-    static let longPatience = Duration.seconds(60)
+    static let startupTimeout = Duration.seconds(60)
 
     private struct Candidacy {
         /// Since when each of the live candidates has been seen live.
@@ -40,8 +40,9 @@ struct LogComparisons: Sendable {
 
     private var candidacies: [TopicPartition: Candidacy] = [:]
 
-    mutating func note(_ end: LogEnd, of broker: NodeID, epoch: BrokerEpoch, for id: TopicPartition)
-    {
+    mutating func record(
+        _ end: LogEnd, of broker: NodeID, epoch: BrokerEpoch, for id: TopicPartition
+    ) {
         candidacies[id, default: Candidacy()].ends[broker] = (epoch, end)
     }
 
@@ -54,25 +55,26 @@ struct LogComparisons: Sendable {
     ///
     /// - Parameter live: the candidates that could lead, with their broker epochs.
     mutating func winner(
-        of id: TopicPartition, in contest: Contest, live: [NodeID: BrokerEpoch], now: MonotonicTime
+        of id: TopicPartition, in contest: Candidates, live: [NodeID: BrokerEpoch],
+        now: MonotonicTime
     ) -> LeaderChoice? {
         var liveSince: [NodeID: MonotonicTime] = [:]
         for broker in live.keys { liveSince[broker] = candidacies[id]?.liveSince[broker] ?? now }
         candidacies[id, default: Candidacy()].liveSince = liveSince
         guard let since = liveSince.values.min() else { return nil }
         var ends: [NodeID: LogEnd] = [:]
-        for (broker, told) in candidacies[id]?.ends ?? [:] where live[broker] == told.broker {
-            ends[broker] = told.end
+        for (broker, report) in candidacies[id]?.ends ?? [:] where live[broker] == report.broker {
+            ends[broker] = report.end
         }
         // C9: an unproven replica leads only with the best of enough logs, or after the timeout.
         if ends.count >= contest.needed {
             return Self.best(of: contest.candidates, live: Set(live.keys), ends: ends)
         }
         // A candidate that has just returned gets time to report, however long the others have waited.
-        let isOneAboutToTell = liveSince.contains {
-            ends[$0.key] == nil && now - $0.value < Self.patience
+        let isReportPending = liveSince.contains {
+            ends[$0.key] == nil && now - $0.value < Self.reportTimeout
         }
-        guard now - since >= contest.patience, !isOneAboutToTell else { return nil }
+        guard now - since >= contest.timeout, !isReportPending else { return nil }
         var choice = Self.best(of: contest.candidates, live: Set(live.keys), ends: ends)
         choice?.isOverdue = true
         return choice
@@ -95,7 +97,7 @@ struct LogComparisons: Sendable {
         }
         guard let leader = winner?.id ?? replicas.first(where: live.contains) else { return nil }
         return LeaderChoice(
-            leader: leader, logEnd: winner?.end, unheard: replicas.filter { ends[$0] == nil })
+            leader: leader, logEnd: winner?.end, unreported: replicas.filter { ends[$0] == nil })
     }
 }
 
@@ -108,7 +110,7 @@ extension ControllerState {
     ///
     /// The candidates are the unproven ELR members if one is live, and otherwise all replicas. Call it periodically.
     package mutating func electByLogs(now: MonotonicTime) -> ControllerResult<Void> {
-        var draft = MetadataDraft(image: image, options: options)
+        var draft = MetadataChangeBuilder(image: image, options: options)
         draft.maySplit = true
         draft.reason = .brokerReturned
         var waiting: Set<TopicPartition> = []
@@ -134,7 +136,7 @@ extension ControllerState {
             )
             let winner = logComparisons.winner(
                 of: id, in: contest, live: live(contest.candidates, in: state), now: now)
-            if let winner { draft.settle(id) { $0.choice = winner } }
+            if let winner { draft.reconcile(id) { $0.choice = winner } }
         }
         return draft.result(())
     }
@@ -142,21 +144,21 @@ extension ControllerState {
     private func contest(
         for id: TopicPartition, _ state: PartitionState, allowsUnclean: Bool, wait: Duration,
         now: MonotonicTime
-    ) -> LogComparisons.Contest {
+    ) -> LogComparisons.Candidates {
         let eligible = state.eligibleLeaderReplicas
         let liveEligible = live(eligible, in: state)
         let isEligibleOneStarting = eligible.contains { replica in
             liveEligible[replica] == nil && hasValidSession(replica, at: now)
                 && !state.offlineReplicas.contains(replica)
         }
-        let forStart = isEligibleOneStarting ? LogComparisons.longPatience : .zero
+        let startupWait = isEligibleOneStarting ? LogComparisons.startupTimeout : .zero
         // A replica that is being added has only a partial log, and the others would truncate to it if it led.
         let replicas = state.settledReplicas
         // C10: replicas outside the ELR are candidates only where the topic allows unclean elections.
         if allowsUnclean, liveEligible.isEmpty {
             return .init(
                 candidates: replicas, needed: replicas.count,
-                patience: max(LogComparisons.patience, forStart))
+                timeout: max(LogComparisons.reportTimeout, startupWait))
         }
         // P1: fewer than min ISR replicas may have lost records, so any min ISR of them include a complete log. Min ISR
         // was at least 2 when they became eligible, though it may have been lowered since.
@@ -164,7 +166,7 @@ extension ControllerState {
             topic: image.topics[id.topic]?.name ?? "", replicas: replicas.count)
         return .init(
             candidates: eligible, needed: min(max(2, minISR), eligible.count),
-            patience: max(wait, forStart))
+            timeout: max(wait, startupWait))
     }
 
     /// Returns the replicas that could lead, with their broker epochs.

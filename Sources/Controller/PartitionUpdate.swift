@@ -27,7 +27,7 @@ struct PartitionUpdate {
     /// An offline replica that is known to lack committed records.
     ///
     /// It stops being a candidate only if another one is live; the last candidate is kept.
-    var damaged: NodeID?
+    var corrupt: NodeID?
     /// A replica whose disk is full; it goes offline once another replica could lead.
     var full: NodeID?
     /// The fallback leader, which may lack committed records unless it is in the ELR.
@@ -73,12 +73,12 @@ struct PartitionUpdate {
             isActive(replica) && !unusable.contains(replica)
         }
         var distrusted = distrusted
-        if let damaged,
+        if let corrupt,
             (state.isr + state.eligibleLeaderReplicas).contains(where: {
-                $0 != damaged && $0 != distrusted && canServe($0)
+                $0 != corrupt && $0 != distrusted && canServe($0)
             })
         {
-            distrusted = damaged
+            distrusted = corrupt
         }
         let wanted = proposedISR ?? state.isr
         var plan = ReplicaPlan(state, newTarget: newTarget)
@@ -89,7 +89,7 @@ struct PartitionUpdate {
             (state.isr.contains(replica) || state.eligibleLeaderReplicas.contains(replica))
                 && replica != distrusted && !isr.contains(replica)
         }
-        var isAnyTaken = state.replicas.contains { !plan.replicas.contains($0) }
+        var isAnyRemoved = state.replicas.contains { !plan.replicas.contains($0) }
 
         func isElectable(_ replica: NodeID) -> Bool {
             guard canServe(replica) else { return false }
@@ -104,7 +104,7 @@ struct PartitionUpdate {
             leader.flatMap { isr.contains($0) ? readiness.rank(of: $0) : nil } ?? .unproven,
             .unproven)
         // Removing a replica starts a new leader epoch anyway, so the preferred leader takes over at no extra cost.
-        if prefersFirstReplica || (isReassigned && isAnyTaken), let first = plan.replicas.first,
+        if prefersFirstReplica || (isReassigned && isAnyRemoved), let first = plan.replicas.first,
             first != leader, isr.contains(first), readiness.rank(of: first) <= rankToLead
         {
             leader = first
@@ -134,7 +134,7 @@ struct PartitionUpdate {
         if !isReassigned, leader != nil, plan.complete(isr: isr) {
             isr = plan.replicas.filter(isr.contains)
             eligible.removeAll { !plan.replicas.contains($0) }
-            isAnyTaken = state.replicas.contains { !plan.replicas.contains($0) }
+            isAnyRemoved = state.replicas.contains { !plan.replicas.contains($0) }
         }
         // C8: the ELR is empty at or above min ISR, where records commit without its members.
         if isr.count >= minInSyncReplicas { eligible = [] }
@@ -159,7 +159,7 @@ struct PartitionUpdate {
         if let isPinned, isPinned != state.isPinned { change.isPinned = isPinned }
         // C7: removing a replica raises the leader epoch even if the leader stays, so that the replica's old fetch
         // position is void if it is added again.
-        if leader != state.leader || isAnyTaken {
+        if leader != state.leader || isAnyRemoved {
             change.leader = leader.map { .broker($0) } ?? PartitionChange.NewLeader.none
         }
         if change == PartitionChange(id: id) { return nil }

@@ -4,7 +4,7 @@
 /// once it is synced, so a crash loses none. Under `interval` and `os` the newest may have been in memory only.
 enum ReplicaTrust {
     /// It has all committed records, and stays eligible.
-    case whole
+    case complete
     /// It may lack the newest records, and stays eligible only as the last candidate.
     case mayLackNewest
 
@@ -13,6 +13,6 @@ enum ReplicaTrust {
     ///   - wasOffline: the replica was offline then, so the clean shutdown did not cover it.
     ///   - countsOnlyDurable: the partition's records were committed under `flush.policy=commit`.
     init(stoppedCleanly: Bool, wasOffline: Bool, countsOnlyDurable: Bool) {
-        self = countsOnlyDurable || (stoppedCleanly && !wasOffline) ? .whole : .mayLackNewest
+        self = countsOnlyDurable || (stoppedCleanly && !wasOffline) ? .complete : .mayLackNewest
     }
 }

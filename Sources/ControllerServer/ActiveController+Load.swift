@@ -2,19 +2,18 @@ import Controller
 import Essentials
 import HashTreeCollections
 import Logging
-import Metadata
 import NIOCore
 
 /// Load reports and automatic partition balancing.
 extension ActiveController {
     /// The pause after planning, as a multiple of the time that planning took.
-    private static let restFactor = 20
+    private static let backoffFactor = 20
 
     /// - Returns: whether the broker must send a full report.
-    func takeLoad(_ report: LoadReport) throws(Failure) -> Bool {
+    func recordLoad(_ report: LoadReport) throws(Failure) -> Bool {
         eventLoop.preconditionInEventLoop()
         guard let leadership else { throw notController() }
-        return try leadership.state.takeLoad(report, now: SystemClock.now)
+        return try leadership.state.recordLoad(report, now: SystemClock.now)
     }
 
     /// Reassigns partitions if the load is uneven and no change is pending; called every second.
@@ -22,12 +21,13 @@ extension ActiveController {
     /// Planning runs on another thread, since there may be very many partitions.
     package func balanceLoad() {
         eventLoop.preconditionInEventLoop()
-        guard let leadership, !leadership.isDeciding, !leadership.isBalancing, let log = log()
+        guard let leadership, !leadership.hasPendingChanges, !leadership.isBalancing,
+            let log = log()
         else { return }
         let now = SystemClock.now
         leadership.state.advance(to: log.logEndOffset, epoch: leadership.epoch)
         let problem = leadership.state.balanceProblem(now: now)
-        giveUpMoves(of: leadership, now: now)
+        cancelStuckMoves(of: leadership, now: now)
         maintainInternalTopics(of: leadership, now: now)
         guard let problem, now >= leadership.nextBalance else { return }
         leadership.isBalancing = true
@@ -41,15 +41,15 @@ extension ActiveController {
                     return
                 }
                 leadership.isBalancing = false
-                leadership.nextBalance = SystemClock.now + duration * Self.restFactor
-                begin(plan)
+                leadership.nextBalance = SystemClock.now + duration * Self.backoffFactor
+                start(plan)
             }
         }
     }
 
-    private func begin(_ plan: Balancer.Plan) {
+    private func start(_ plan: Balancer.Plan) {
         submit { state, now throws(Failure) in
-            try state.begin(plan, now: now)
+            try state.startPlan(plan, now: now)
         } completion: { [logger] result in
             // A rejected plan is recomputed in a later round.
             guard case .success(let moves) = result, !moves.isEmpty else { return }
@@ -88,11 +88,11 @@ extension ActiveController {
         }
     }
 
-    private func giveUpMoves(of leadership: Leadership, now: MonotonicTime) {
-        guard let result = leadership.state.giveUpMoves(now: now) else { return }
+    private func cancelStuckMoves(of leadership: Leadership, now: MonotonicTime) {
+        guard let result = leadership.state.cancelStuckMoves(now: now) else { return }
         logger.info(
             "cancelling automatic reassignments because a target broker cannot take the replicas",
-            metadata: ["count": "\(result.reply.count { $0.refusal == nil })"])
+            metadata: ["count": "\(result.reply.count { $0.failure == nil })"])
         propose(result)
     }
 }

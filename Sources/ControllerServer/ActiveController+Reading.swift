@@ -10,10 +10,10 @@ extension ActiveController {
     /// waits until the image has caught up with the commit offset.
     func read(_ completion: @escaping (Result<MetadataImage, Failure>) -> Void) {
         eventLoop.preconditionInEventLoop()
-        if let leadership, let refusal = overload(leadership) {
+        if let leadership, let refusal = overloadError(leadership) {
             return completion(.failure(refusal))
         }
-        confirm { [weak self] error in
+        confirmLeadership { [weak self] error in
             guard let self else { return }
             completion(error.map { .failure($0) } ?? .success(committed))
         }
@@ -21,7 +21,7 @@ extension ActiveController {
 
     /// Calls `complete` once the leadership is confirmed and `committed` has caught up, or with an error if it has
     /// ended.
-    func confirm(_ complete: @escaping (Failure?) -> Void) {
+    func confirmLeadership(_ complete: @escaping (Failure?) -> Void) {
         guard let leadership, let log = log() else { return complete(notController()) }
         leadership.lastRead += 1
         let id = leadership.lastRead
@@ -48,7 +48,7 @@ extension ActiveController {
         for read in due { read.complete(nil) }
     }
 
-    func endReads(of ended: Leadership) {
+    func failReads(of ended: Leadership) {
         let unconfirmed = ended.unconfirmed.sorted { $0.key < $1.key }
         let reads = ended.reads
         ended.unconfirmed = [:]

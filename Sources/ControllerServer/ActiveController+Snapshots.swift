@@ -60,19 +60,19 @@ extension ActiveController {
 
 extension QuorumNode {
     /// The metadata levels that each replica of the metadata log reported as supported in its fetches from this leader.
-    package var heardLevels: HeardLevels {
-        var heard = HeardLevels()
+    package var reportedLevels: ReportedLevels {
+        var reported = ReportedLevels()
         let voters = voters
-        for voter in voters { heard.voters[voter.id] = .some(metadataLevels(of: voter.key)) }
+        for voter in voters { reported.voters[voter.id] = .some(metadataLevels(of: voter.key)) }
         let ids = Set(voters.map(\.id))
         for (replica, levels) in observerLevels where !ids.contains(replica.id) {
             // If several replicas share a node id, keep the levels that all of them support.
-            heard.observers[replica.id] =
-                heard.observers[replica.id].map { known in
+            reported.observers[replica.id] =
+                reported.observers[replica.id].map { known in
                     let lowest = max(known.lowerBound, levels.lowerBound)
                     return lowest...max(lowest, min(known.upperBound, levels.upperBound))
                 } ?? levels
         }
-        return heard
+        return reported
     }
 }

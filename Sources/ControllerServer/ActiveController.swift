@@ -52,7 +52,7 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
             self.state = state
         }
 
-        var isDeciding: Bool { !pending.isEmpty }
+        var hasPendingChanges: Bool { !pending.isEmpty }
     }
 
     /// The limit on pending responses and reads.
@@ -125,26 +125,26 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
         guard let leadership, let log = log() else {
             return completion(.failure(notController()))
         }
-        if let refusal = overload(leadership) { return completion(.failure(refusal)) }
+        if let refusal = overloadError(leadership) { return completion(.failure(refusal)) }
         leadership.state.advance(to: log.logEndOffset, epoch: leadership.epoch)
         do throws(Failure) {
             let result = try command(&leadership.state, SystemClock.now)
             guard result.isEmpty else { return perform(result, completion: completion) }
             // Without records, no commit proves that this node still leads; a newer leader might respond differently.
-            perform(result) { [weak self] answer in
-                guard let self, case .success = answer else { return completion(answer) }
-                confirm { completion($0.map { .failure($0) } ?? answer) }
+            perform(result) { [weak self] outcome in
+                guard let self, case .success = outcome else { return completion(outcome) }
+                confirmLeadership { completion($0.map { .failure($0) } ?? outcome) }
             }
         } catch {
-            refuse(error) { [weak self] answer in
-                guard let self else { return completion(answer) }
-                confirm { completion($0.map { .failure($0) } ?? answer) }
+            refuse(error) { [weak self] outcome in
+                guard let self else { return completion(outcome) }
+                confirmLeadership { completion($0.map { .failure($0) } ?? outcome) }
             }
         }
     }
 
     /// Returns an error if too many requests are pending.
-    func overload(_ leadership: Leadership) -> Failure? {
+    func overloadError(_ leadership: Leadership) -> Failure? {
         let count = leadership.pending.count + leadership.unconfirmed.count + leadership.reads.count
         guard count >= Self.maxPending else { return nil }
         return Failure(
@@ -248,7 +248,7 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
 
     // MARK: Timers
 
-    /// Fences brokers whose sessions have expired; call it at least every `options.longestCheckGap`.
+    /// Fences brokers whose sessions have expired; call it at least every `options.maxCheckGap`.
     package func checkSessions() {
         eventLoop.preconditionInEventLoop()
         guard let leadership, let log = log() else { return }
@@ -264,7 +264,7 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
     /// Moves leaderships off unreachable brokers, or else back to preferred replicas, unless a change is pending.
     package func balanceLeaders(limit: Int) {
         eventLoop.preconditionInEventLoop()
-        guard let leadership, !leadership.isDeciding, let log = log() else { return }
+        guard let leadership, !leadership.hasPendingChanges, let log = log() else { return }
         leadership.state.advance(to: log.logEndOffset, epoch: leadership.epoch)
         var result = leadership.state.replaceUnreachableLeaders(limit: limit)
         if result.isEmpty {
@@ -387,7 +387,7 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
         for pending in ended.pending {
             pending.complete(interrupted(hasRecords: pending.hasRecords))
         }
-        endReads(of: ended)
+        failReads(of: ended)
     }
 
     /// Returns the error for a command whose leadership ended before its records were known to be committed.

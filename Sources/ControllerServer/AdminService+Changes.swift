@@ -16,9 +16,9 @@ extension AdminService {
     private static let defaultChanges = 50
     private static let maxChanges = 1_000
     /// Records read per iteration of the control loop; they are decoded on another thread.
-    private static let recordsAtOnce = 500
+    private static let recordsPerRead = 500
     /// The limit on records that one call scans.
-    private static let maxRecordsOfChanges: Int64 = 30_000
+    private static let maxScannedRecords: Int64 = 30_000
 
     /// - Parameter maxChanges: 0 for the default.
     func describeChanges(before: Offset, maxChanges: Int, _ call: ServiceCall<ChangesPage>) {
@@ -32,7 +32,7 @@ extension AdminService {
                 if let last = lastChanges, last.offsets == offsets, last.limit == limit {
                     return call.succeed(last.page)
                 }
-                inTurn(call) { () async throws(Failure) in
+                runSerially(call) { () async throws(Failure) in
                     let page = try await self.fill(timeline, from: offsets, limit: limit)
                     // A cancelled scan is incomplete, and must not be cached.
                     guard !Task.isCancelled else { return page }
@@ -52,9 +52,9 @@ extension AdminService {
         var end = offsets.upperBound
         // One change beyond the limit proves that the last returned one is complete.
         while end > offsets.lowerBound, timeline.count <= limit,
-            offsets.upperBound - end < Self.maxRecordsOfChanges, !Task.isCancelled
+            offsets.upperBound - end < Self.maxScannedRecords, !Task.isCancelled
         {
-            var start = max(offsets.lowerBound, end + Int64(-Self.recordsAtOnce))
+            var start = max(offsets.lowerBound, end + Int64(-Self.recordsPerRead))
             var entries = try await readEntries(start..<end)
             if let first = entries.first, first.batchOffset < start {
                 let beginning = max(offsets.lowerBound, first.batchOffset)

@@ -10,7 +10,7 @@ extension AdminService {
         read(call) { [controller, quorum] image throws(Failure) in
             // Supported levels are not in the log; nodes report them only to the active controller.
             guard let state = controller.leadership?.state else { throw controller.notController() }
-            return state.describeFeatures(heard: quorum.heardLevels).map { feature in
+            return state.describeFeatures(reported: quorum.reportedLevels).map { feature in
                 var feature = feature
                 feature.finalizedLevel = image.features[feature.name]
                 return feature
@@ -21,9 +21,9 @@ extension AdminService {
     func updateFeatures(
         _ updates: [FeatureUpdate], validateOnly: Bool, _ call: ServiceCall<[FeatureDescription]>
     ) {
-        let heard = quorum.heardLevels
+        let reported = quorum.reportedLevels
         decide(call, validateOnly: validateOnly) { state, _ throws(Failure) in
-            try state.updateFeatures(updates, heard: heard, saltKey: .random(count: 32))
+            try state.updateFeatures(updates, reported: reported, saltKey: .random(count: 32))
         }
     }
 }

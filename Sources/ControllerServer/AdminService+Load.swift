@@ -18,7 +18,7 @@ extension AdminService {
                 }
                 let now = SystemClock.now
                 let load = state.balance.load
-                let balancing = state.balanceSentence(now: now)
+                let balancerStatus = state.balancerStatus(now: now)
                 // Off the control loop, since there may be very many partitions.
                 Task.detached {
                     call.succeed(
@@ -26,7 +26,7 @@ extension AdminService {
                             brokers: load.brokers(in: image),
                             partitions: load.busiest(
                                 min(partitions, Self.maxPartitions), of: topics, in: image),
-                            balancing: balancing, time: now))
+                            balancerStatus: balancerStatus, time: now))
                 }
             } catch {
                 call.fail(error)
@@ -43,7 +43,7 @@ extension AdminService {
                     throw controller.notController()
                 }
                 let problem = BalanceProblem(image: image, load: load)
-                inTurn(call) { () async throws(Failure) in try problem.drain(brokers) }
+                runSerially(call) { () async throws(Failure) in try problem.drain(brokers) }
             } catch {
                 call.fail(error)
             }

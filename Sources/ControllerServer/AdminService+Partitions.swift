@@ -4,13 +4,13 @@ import NodeCore
 
 extension AdminService {
     func reassign(
-        _ wishes: [ReassignmentRequest], validateOnly: Bool,
+        _ requests: [ReassignmentRequest], validateOnly: Bool,
         _ call: ServiceCall<[ReassignmentOutcome]>
     ) {
         decide(call, validateOnly: validateOnly) { state, now throws(Failure) in
-            let result = try state.reassign(wishes)
-            if !validateOnly, result.reply.contains(where: { $0.refusal == nil }) {
-                state.restAfterOperator(now: now)
+            let result = try state.reassign(requests)
+            if !validateOnly, result.reply.contains(where: { $0.failure == nil }) {
+                state.pauseAfterManualMove(now: now)
             }
             return result
         }

@@ -27,16 +27,16 @@ package protocol QuorumControl: AnyObject {
         to successor: NodeID?, deadline: NIODeadline,
         completion: @escaping (Result<(leader: NodeID, epoch: LeaderEpoch), QuorumError>) -> Void)
     /// The metadata levels that nodes have reported as supported.
-    var heardLevels: HeardLevels { get }
+    var reportedLevels: ReportedLevels { get }
     func readLog(from offset: Offset?, maxRecords: Int) throws(QuorumError) -> QuorumLogPage
 }
 
 extension QuorumNode: QuorumControl {}
 
 extension AdminService {
-    private static let patience = TimeAmount.seconds(30)
+    private static let defaultTimeout = TimeAmount.seconds(30)
     /// A change gives up this long before the call's deadline, so that the caller gets the reason and not a timeout.
-    private static let headStart = TimeAmount.milliseconds(200)
+    private static let deadlineMargin = TimeAmount.milliseconds(200)
 
     func describeQuorum(_ call: ServiceCall<QuorumDescription>) {
         read(call) { [quorum] _ in quorum.describe() }
@@ -101,8 +101,8 @@ extension AdminService {
         }
     }
 
-    private func complete<Answer>(
-        _ call: ServiceCall<Answer>, _ result: Result<Answer, QuorumError>
+    private func complete<Output>(
+        _ call: ServiceCall<Output>, _ result: Result<Output, QuorumError>
     ) {
         call.complete(
             result.mapError { error in
@@ -111,7 +111,7 @@ extension AdminService {
             })
     }
 
-    private func deadline<Answer>(of call: ServiceCall<Answer>) -> NIODeadline {
-        call.deadline.map { $0 - Self.headStart } ?? call.eventLoop.now + Self.patience
+    private func deadline<Output>(of call: ServiceCall<Output>) -> NIODeadline {
+        call.deadline.map { $0 - Self.deadlineMargin } ?? call.eventLoop.now + Self.defaultTimeout
     }
 }

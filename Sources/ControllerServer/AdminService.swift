@@ -17,7 +17,7 @@ package final class AdminService: @unchecked Sendable {
     private let authorizer: Authorizer
     /// Health findings about this process, other than the quorum's.
     package var processProblems: () -> [String] = { [] }
-    package var limitRefusals: LimitRefusals?
+    package var limitRefusals: LimitRejections?
     /// The last response of `describeChanges`, which consoles poll; committed records never change.
     var lastChanges: (offsets: Range<Offset>, limit: Int, page: ChangesPage)?
     private var lastWork: Task<Void, Never>?
@@ -48,23 +48,23 @@ package final class AdminService: @unchecked Sendable {
     func notController() -> Failure { controller.notController() }
 
     /// Runs `command` and responds once its records are committed; with `validateOnly` it writes nothing.
-    func decide<Answer>(
-        _ call: ServiceCall<Answer>, validateOnly: Bool = false,
+    func decide<Output>(
+        _ call: ServiceCall<Output>, validateOnly: Bool = false,
         _ command: (inout ControllerState, MonotonicTime) throws(Failure) ->
-            ControllerResult<Answer>
+            ControllerResult<Output>
     ) {
         controller.submit { state, now throws(Failure) in
             let result = try command(&state, now)
-            return validateOnly ? state.checkOnly(result) : result
+            return validateOnly ? state.validateOnly(result) : result
         } completion: {
             call.complete($0)
         }
     }
 
     /// Responds with the result of `body` on a linearizable read of the committed image.
-    func read<Answer>(
-        _ call: ServiceCall<Answer>,
-        _ body: @escaping (MetadataImage) throws(Failure) -> Answer
+    func read<Output>(
+        _ call: ServiceCall<Output>,
+        _ body: @escaping (MetadataImage) throws(Failure) -> Output
     ) {
         controller.read { result in
             call.complete(Result { () throws(Failure) in try body(try result.get()) })
@@ -75,10 +75,10 @@ package final class AdminService: @unchecked Sendable {
     /// result.
     ///
     /// Any number of callers therefore occupy at most one thread.
-    func inTurn<Answer>(
-        _ call: ServiceCall<Answer>, _ work: @escaping @Sendable () async throws(Failure) -> Answer
+    func runSerially<Output>(
+        _ call: ServiceCall<Output>, _ work: @escaping @Sendable () async throws(Failure) -> Output
     ) {
-        guard !call.isOver else { return }
+        guard !call.isFinished else { return }
         let task = Task.detached { [lastWork] in
             await lastWork?.value
             guard !Task.isCancelled else { return }
@@ -102,7 +102,7 @@ package final class AdminService: @unchecked Sendable {
         topic.owner = call.caller.principal.asOwner
         controller.submit { state, _ throws(Failure) in
             let result = try state.createTopic(topic)
-            return validateOnly ? state.checkOnly(result) : result
+            return validateOnly ? state.validateOnly(result) : result
         } completion: { [self] result in
             if !validateOnly { reportLimit(result) }
             call.complete(

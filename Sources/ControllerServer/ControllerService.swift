@@ -1,7 +1,6 @@
 import Controller
 import Essentials
 package import Logging
-import Metadata
 import NodeCore
 
 /// Serves the requests of brokers to the active controller; `ControllerPeer` is the client side.
@@ -9,12 +8,14 @@ import NodeCore
 /// `@unchecked Sendable`: confined to the control loop, which also runs the server's connections.
 package final class ControllerService: @unchecked Sendable {
     private let controller: ActiveController
-    private let watch: BrokerWatch
+    private let failureDetector: BrokerFailureDetector
     private let logger: Logger
 
-    package init(controller: ActiveController, watch: BrokerWatch, logger: Logger) {
+    package init(
+        controller: ActiveController, failureDetector: BrokerFailureDetector, logger: Logger
+    ) {
         self.controller = controller
-        self.watch = watch
+        self.failureDetector = failureDetector
         self.logger = logger
     }
 
@@ -26,8 +27,8 @@ package final class ControllerService: @unchecked Sendable {
             try state.registerBroker(request, now: now)
         } completion: { [self] result in
             if case .success(let reply) = result {
-                watch.heard(request.broker, epoch: reply.epoch, over: connection)
-                if reply.lastCandidateOf > 0 { warnOfLastCandidate(request.broker, reply) }
+                failureDetector.recordContact(request.broker, epoch: reply.epoch, over: connection)
+                if reply.soleCandidateCount > 0 { warnOfLastCandidate(request.broker, reply) }
             }
             call.complete(result)
         }
@@ -39,16 +40,17 @@ package final class ControllerService: @unchecked Sendable {
             broker may have lost the newest records of partitions for which it is the only eligible leader: their \
             flush.policy is not commit, or recently was not, and it shut down uncleanly or their logs were unusable
             """,
-            metadata: ["broker": "\(broker)", "partitions": "\(reply.lastCandidateOf)"])
+            metadata: ["broker": "\(broker)", "partitions": "\(reply.soleCandidateCount)"])
     }
 
     func heartbeat(
         _ request: HeartbeatRequest, over connection: any BrokerConnection,
         _ call: ServiceCall<HeartbeatReply>
     ) {
-        controller.heartbeat(request) { [watch] result in
+        controller.heartbeat(request) { [failureDetector] result in
             if case .success = result {
-                watch.heard(request.broker, epoch: request.epoch, over: connection)
+                failureDetector.recordContact(
+                    request.broker, epoch: request.epoch, over: connection)
             }
             call.complete(result)
         }
@@ -80,7 +82,7 @@ package final class ControllerService: @unchecked Sendable {
                 "broker reported offline replicas; leadership moves to other replicas where possible",
                 metadata: [
                     "broker": "\(report.broker)", "replicas": "\(reply.newlyOffline)",
-                    "corrupt": "\(reply.damaged)", "leaderless": "\(reply.leaderless)",
+                    "corrupt": "\(reply.corrupt)", "leaderless": "\(reply.leaderless)",
                 ])
         }
         if reply.lost > 0 {
@@ -99,8 +101,8 @@ package final class ControllerService: @unchecked Sendable {
     }
 
     /// Records a broker's load in memory; returns whether the broker must send a full report.
-    func takeLoad(_ report: LoadReport) throws(Failure) -> Bool {
-        try controller.takeLoad(report)
+    func recordLoad(_ report: LoadReport) throws(Failure) -> Bool {
+        try controller.recordLoad(report)
     }
 
     func allocateProducerIDs(

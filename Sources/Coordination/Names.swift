@@ -13,7 +13,7 @@ package func checkGroupName(_ name: String) throws(Failure) {
     guard !name.isEmpty else {
         throw Failure(.invalidGroupID, "the group id must not be empty")
     }
-    guard isSaneName(name) else {
+    guard isValidName(name) else {
         throw Failure(
             .invalidGroupID,
             "a group id must have at most \(maxNameBytes) bytes and no control characters")
@@ -22,7 +22,7 @@ package func checkGroupName(_ name: String) throws(Failure) {
 
 /// - Throws: `INVALID_REQUEST`.
 package func checkMemberNames(_ names: String?...) throws(Failure) {
-    for case let name? in names where !isSaneName(name) {
+    for case let name? in names where !isValidName(name) {
         throw Failure(
             .invalidRequest,
             "member ids, instance ids, rack names and assignor names must have at most "
@@ -32,7 +32,7 @@ package func checkMemberNames(_ names: String?...) throws(Failure) {
 
 /// - Throws: `INVALID_REQUEST`.
 package func checkTransactionalID(_ id: String) throws(Failure) {
-    guard !id.isEmpty, isSaneName(id) else {
+    guard !id.isEmpty, isValidName(id) else {
         throw Failure(
             .invalidRequest,
             "a transactional id must have 1 to \(maxNameBytes) bytes and no control characters"
@@ -40,7 +40,7 @@ package func checkTransactionalID(_ id: String) throws(Failure) {
     }
 }
 
-private func isSaneName(_ name: String) -> Bool {
+private func isValidName(_ name: String) -> Bool {
     name.utf8.count <= maxNameBytes && !name.unicodeScalars.contains(where: \.isControl)
 }
 

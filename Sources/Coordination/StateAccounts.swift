@@ -22,8 +22,10 @@ package struct StateAccounts: Sendable {
     package func bytes(of name: String) -> Int { accounts[name]?.bytes ?? 0 }
 
     /// The fraction of its limit that the entity's owner uses.
-    package func fill(of name: String) -> Double { fill(for: owner(of: name)) }
-    package func fill(for principal: Principal) -> Double { quota?.fill(for: principal) ?? 0 }
+    package func utilization(of name: String) -> Double { utilization(for: owner(of: name)) }
+    package func utilization(for principal: Principal) -> Double {
+        quota?.utilization(for: principal) ?? 0
+    }
 
     /// Admits growth of an entity and transfers it to the caller; `charge` must follow in the same step.
     ///

@@ -46,7 +46,7 @@ package final class StateQuota: Sendable {
     /// A plural noun for the state, such as "groups".
     package let subject: String
     private let keepsReserve: Bool
-    private let onRefusal: @Sendable (Failure) -> Void
+    private let onRejection: @Sendable (Failure) -> Void
     // A lock, because coordinators and replicas live on different event loops.
     private let usage: Mutex<Usage>
 
@@ -54,12 +54,12 @@ package final class StateQuota: Sendable {
     ///   entities and for the state taken over when one of three brokers fails.
     package init(
         _ subject: String, setting: String, limit: Limit, keepsReserve: Bool = false,
-        onRefusal: @escaping @Sendable (Failure) -> Void = { _ in }
+        onRejection: @escaping @Sendable (Failure) -> Void = { _ in }
     ) {
         self.subject = subject
         self.setting = setting
         self.keepsReserve = keepsReserve
-        self.onRefusal = onRefusal
+        self.onRejection = onRejection
         usage = Mutex(Usage(limit: limit))
     }
 
@@ -112,12 +112,12 @@ package final class StateQuota: Sendable {
         let failure = Failure(
             status: .resourceExhausted, code: code,
             "\(principal) can't add \(adopted + growth) bytes: \(reason)")
-        onRefusal(failure)
+        onRejection(failure)
         throw failure
     }
 
     /// Returns the used fraction of the principal's limit or of the broker's, whichever is larger.
-    package func fill(for principal: Principal) -> Double {
+    package func utilization(for principal: Principal) -> Double {
         let (limit, own, all) = snapshot(of: principal)
         return max(
             Double(own) / Double(max(1, limit.bytes(of: principal))),

@@ -1,8 +1,8 @@
 /// The sender of a request and its connection, as ACLs, quotas and logs need them in any protocol.
 package struct Caller: Sendable {
     /// How a caller has authenticated.
-    package enum Proof: Sendable, Hashable {
-        case unproved
+    package enum Authentication: Sendable, Hashable {
+        case unauthenticated
         case certificate
         /// Valid while the user has a credential with this stored key.
         case password(key: [UInt8])
@@ -13,7 +13,7 @@ package struct Caller: Sendable {
     }
 
     package var principal: Principal
-    package private(set) var proof = Proof.unproved
+    package private(set) var authentication = Authentication.unauthenticated
     /// The remote address: `10.0.0.7:50312`, or `[::1]:50312`.
     package var address: String
     /// The client id that the client sent, if any.
@@ -37,13 +37,13 @@ package struct Caller: Sendable {
     }
 
     /// Whether it is a node of this cluster, which may do everything.
-    package var isNode: Bool { if case .node = proof { true } else { false } }
+    package var isNode: Bool { if case .node = authentication { true } else { false } }
 
     /// Whether it has authenticated with a credential that can expire or be replaced.
     package var hasRevocableCredential: Bool {
-        switch proof {
+        switch authentication {
         case .password, .token: true
-        case .unproved, .certificate, .node: false
+        case .unauthenticated, .certificate, .node: false
         }
     }
 
@@ -55,9 +55,9 @@ package struct Caller: Sendable {
         return host.hasPrefix("::ffff:") ? String(host.dropFirst(7)) : host
     }
 
-    package func known(as principal: Principal, by proof: Proof) -> Caller {
+    package func authenticated(as principal: Principal, by proof: Authentication) -> Caller {
         var caller = self
-        (caller.principal, caller.proof) = (principal, proof)
+        (caller.principal, caller.authentication) = (principal, proof)
         return caller
     }
 }

@@ -37,7 +37,7 @@ package struct Failure: Error, Sendable, Equatable {
     /// The partition's current leader, if it is known and the request failed for being sent elsewhere.
     package var currentLeader: CurrentLeader?
     /// The indices of the records that caused a batch to be rejected; empty if no single record did.
-    package var refusedRecords: [Int32] = []
+    package var rejectedRecords: [Int32] = []
 
     /// A failure with a Kafka error; the status follows from it.
     package init(_ code: ErrorCode, _ message: String, currentLeader: CurrentLeader? = nil) {

@@ -17,60 +17,60 @@ struct ClassicGroup: Sendable {
     enum Phase: Equatable, Sendable {
         case empty
         /// Each join extends the delay, at most until `latest`.
-        case gathering(latest: MonotonicTime)
+        case initialDelay(latest: MonotonicTime)
         case preparing
         case completing
         case stable
     }
 
     let name: String
-    var head: GroupHead
+    var metadata: GroupMetadata
     var phase = Phase.empty
     /// A member's epoch is the generation it last joined.
     var members: [String: GroupMember] = [:]
     /// Member ids by instance id.
     var instances: [String: String] = [:]
-    var joins: [String: CallNumber] = [:]
-    var syncs: [String: CallNumber] = [:]
+    var joins: [String: PendingRequestID] = [:]
+    var syncs: [String: PendingRequestID] = [:]
     /// Member ids issued to clients that have not yet joined with them (KIP-394).
-    var newcomers: Set<String> = []
+    var pendingMembers: Set<String> = []
 
-    var isHeadChanged = false
+    var isMetadataChanged = false
     var changedMembers: Set<String> = []
     /// As of the last `finishStep`.
     private(set) var footprint = 0
 
-    init(name: String, head: GroupHead = GroupHead()) {
+    init(name: String, metadata: GroupMetadata = GroupMetadata()) {
         self.name = name
-        self.head = head
+        self.metadata = metadata
     }
 
     /// Restores a group from the log and restarts its members' sessions.
     init(
-        name: String, head: GroupHead, members: [String: GroupMember],
+        name: String, metadata: GroupMetadata, members: [String: GroupMember],
         _ context: inout StepContext
     ) {
-        self.init(name: name, head: head)
+        self.init(name: name, metadata: metadata)
         for (id, member) in members.sorted(by: { $0.key < $1.key }) {
             insert(id, member)
-            self.head.epoch = max(self.head.epoch, member.epoch)
+            self.metadata.epoch = max(self.metadata.epoch, member.epoch)
             renewSession(of: id, &context)
         }
         if members.isEmpty {
-            self.head.emptySince = max(self.head.emptySince, 1)
-        } else if self.head.assignmentEpoch == self.head.epoch {
+            self.metadata.emptySince = max(self.metadata.emptySince, 1)
+        } else if self.metadata.assignmentEpoch == self.metadata.epoch {
             phase = .stable
         } else {
-            prepare(&context)
+            prepareRebalance(&context)
         }
     }
 
     /// Downgrades a consumer group whose last KIP-848 member has left, and starts a rebalance.
     init(_ group: ConsumerGroup, _ context: inout StepContext) {
-        self.init(name: group.name, head: group.head)
-        head.epoch = head.epoch.nextEpoch
-        head.classic = GroupHead.Classic(protocolType: ConsumerProtocol.type)
-        isHeadChanged = true
+        self.init(name: group.name, metadata: group.metadata)
+        metadata.epoch = metadata.epoch.nextEpoch
+        metadata.classic = GroupMetadata.Classic(protocolType: ConsumerProtocol.type)
+        isMetadataChanged = true
         changedMembers = group.changes.members.union(group.members.keys)
         context.deadlines.cancel(.assignment(group: name))
         for (id, old) in group.members {
@@ -82,37 +82,39 @@ struct ClassicGroup: Sendable {
             member.target = []
             insert(id, member)
         }
-        prepare(&context)
+        prepareRebalance(&context)
     }
 
     /// Fails all parked requests with `REBALANCE_IN_PROGRESS`, before the group is converted or removed.
-    func dismissCalls(_ context: inout StepContext) {
+    func failParkedRequests(_ context: inout StepContext) {
         for calls in [joins, syncs] {
             for (_, call) in calls.sorted(by: { $0.key < $1.key }) {
-                context.output.answers.append((call, .failure(.rebalancing(name))))
+                context.output.responses.append((call, .failure(.rebalancing(name))))
             }
         }
-        for id in newcomers { context.deadlines.cancel(.session(memberName(id))) }
-        context.deadlines.cancel(.round(group: name))
+        for id in pendingMembers { context.deadlines.cancel(.session(memberName(id))) }
+        context.deadlines.cancel(.phase(group: name))
     }
 
     /// Whether the group has never had a generation, and has no members or pending members.
-    var isVoid: Bool { head.epoch == 0 && members.isEmpty && newcomers.isEmpty }
+    var isUnused: Bool { metadata.epoch == 0 && members.isEmpty && pendingMembers.isEmpty }
 
-    var terms: GroupHead.Classic { head.classic ?? GroupHead.Classic(protocolType: "") }
+    var protocolInfo: GroupMetadata.Classic {
+        metadata.classic ?? GroupMetadata.Classic(protocolType: "")
+    }
 
     func memberName(_ id: String) -> MemberName { MemberName(group: name, member: id) }
 
     /// Emits the records for this step's changes.
-    mutating func settle(_ context: inout StepContext) {
-        context.write(name, isHeadChanged ? head : nil, members, changed: changedMembers)
-        isHeadChanged = false
+    mutating func finishStep(_ context: inout StepContext) {
+        context.write(name, isMetadataChanged ? metadata : nil, members, changed: changedMembers)
+        isMetadataChanged = false
         changedMembers = []
         footprint = currentFootprint
     }
 
     var currentFootprint: Int {
-        members.values.reduce(head.footprint + newcomers.count * Footprint.member) {
+        members.values.reduce(metadata.footprint + pendingMembers.count * Footprint.member) {
             $0 + $1.footprint
         }
     }
@@ -133,15 +135,15 @@ struct ClassicGroup: Sendable {
         if let instance = member.instance, instances[instance] != nil { member.instance = nil }
         members[id] = member
         if let instance = member.instance { instances[instance] = id }
-        head.emptySince = 0
+        metadata.emptySince = 0
     }
 
     /// Removes a member and fails its parked requests.
     mutating func remove(_ id: String, because reason: Failure, _ context: inout StepContext) {
-        newcomers.remove(id)
+        pendingMembers.remove(id)
         context.deadlines.cancel(.session(memberName(id)))
         for call in [joins.removeValue(forKey: id), syncs.removeValue(forKey: id)] {
-            if let call { context.output.answers.append((call, .failure(reason))) }
+            if let call { context.output.responses.append((call, .failure(reason))) }
         }
         guard let member = members.removeValue(forKey: id) else { return }
         if let instance = member.instance, instances[instance] == id { instances[instance] = nil }
@@ -149,19 +151,21 @@ struct ClassicGroup: Sendable {
     }
 
     /// Removes a member and rebalances the group.
-    mutating func end(_ id: String, because reason: Failure, _ context: inout StepContext) {
+    mutating func removeAndRebalance(
+        _ id: String, because reason: Failure, _ context: inout StepContext
+    ) {
         let wasMember = members[id] != nil
         remove(id, because: reason, &context)
         if wasMember, phase == .stable || phase == .completing {
-            prepare(&context)
+            prepareRebalance(&context)
         } else {
             completeIfAllHaveJoined(&context)
         }
     }
 
-    mutating func sessionEnded(_ id: String, _ context: inout StepContext) {
+    mutating func sessionExpired(_ id: String, _ context: inout StepContext) {
         guard !context.breaks(.sessionsNeverEnd) else { return renewSession(of: id, &context) }
-        end(id, because: .unknownMember(id, of: name), &context)
+        removeAndRebalance(id, because: .unknownMember(id, of: name), &context)
     }
 
     func renewSession(of id: String, _ context: inout StepContext) {
@@ -172,18 +176,18 @@ struct ClassicGroup: Sendable {
     // MARK: Rebalancing
 
     /// Enters the `preparing` phase, in which all members must rejoin.
-    mutating func prepare(_ context: inout StepContext) {
+    mutating func prepareRebalance(_ context: inout StepContext) {
         let reason = Failure.rebalancing(name)
         for (id, call) in syncs.sorted(by: { $0.key < $1.key }) {
-            context.output.answers.append((call, .failure(reason)))
+            context.output.responses.append((call, .failure(reason)))
             renewSession(of: id, &context)
         }
         syncs = [:]
         // G8: the group must become stable again, so record that the assignment is stale. Otherwise the next
         // coordinator would load a stable group in which a removed member's partitions have no owner.
-        if head.assignmentEpoch == head.epoch, head.epoch > 0 {
-            head.assignmentEpoch = head.epoch - 1
-            isHeadChanged = true
+        if metadata.assignmentEpoch == metadata.epoch, metadata.epoch > 0 {
+            metadata.assignmentEpoch = metadata.epoch - 1
+            isMetadataChanged = true
         }
         phase = .preparing
         waitForMembers(&context)
@@ -192,37 +196,37 @@ struct ClassicGroup: Sendable {
 
     private func waitForMembers(_ context: inout StepContext) {
         let longest = members.values.map(\.rebalanceTimeout).max() ?? .zero
-        context.deadlines.set(.round(group: name), to: context.now + longest)
+        context.deadlines.set(.phase(group: name), to: context.now + longest)
     }
 
     mutating func completeIfAllHaveJoined(_ context: inout StepContext) {
-        let isComplete = joins.count == members.count && newcomers.isEmpty
+        let isComplete = joins.count == members.count && pendingMembers.isEmpty
         switch phase {
-        case .preparing where isComplete: complete(&context)
-        case .gathering where members.isEmpty && newcomers.isEmpty: complete(&context)
-        case .empty, .gathering, .preparing, .completing, .stable: break
+        case .preparing where isComplete: completeJoin(&context)
+        case .initialDelay where members.isEmpty && pendingMembers.isEmpty: completeJoin(&context)
+        case .empty, .initialDelay, .preparing, .completing, .stable: break
         }
     }
 
-    mutating func roundTimedOut(_ context: inout StepContext) {
+    mutating func phaseTimedOut(_ context: inout StepContext) {
         switch phase {
-        case .gathering, .preparing:
-            complete(&context)
+        case .initialDelay, .preparing:
+            completeJoin(&context)
         case .completing:
             // The leader sent no assignment: remove the members that have not synced.
             for id in members.keys.sorted()
-            where syncs[id] == nil && members[id]?.epoch == head.epoch {
+            where syncs[id] == nil && members[id]?.epoch == metadata.epoch {
                 remove(id, because: .unknownMember(id, of: name), &context)
             }
-            prepare(&context)
+            prepareRebalance(&context)
         case .empty, .stable:
             break
         }
     }
 
     /// Starts a generation with the members that have joined.
-    private mutating func complete(_ context: inout StepContext) {
-        context.deadlines.cancel(.round(group: name))
+    private mutating func completeJoin(_ context: inout StepContext) {
+        context.deadlines.cancel(.phase(group: name))
         // A static member is removed only when its session expires.
         for id in members.keys.sorted() where joins[id] == nil && members[id]?.instance == nil {
             remove(id, because: .unknownMember(id, of: name), &context)
@@ -231,39 +235,39 @@ struct ClassicGroup: Sendable {
             phase = .preparing
             return waitForMembers(&context)
         }
-        head.epoch = head.epoch.nextEpoch
-        isHeadChanged = true
+        metadata.epoch = metadata.epoch.nextEpoch
+        isMetadataChanged = true
         guard !members.isEmpty else {
             phase = .empty
-            head.assignmentEpoch = head.epoch
-            head.emptySince = max(context.wallClock, 1)
-            head.classic?.protocolName = ""
-            head.classic?.leader = ""
+            metadata.assignmentEpoch = metadata.epoch
+            metadata.emptySince = max(context.wallClock, 1)
+            metadata.classic?.protocolName = ""
+            metadata.classic?.leader = ""
             return
         }
         phase = .completing
         waitForMembers(&context)
         let assignor = preferredProtocol
-        head.classic?.protocolName = assignor
-        if joins[terms.leader] == nil { head.classic?.leader = joins.keys.min() ?? "" }
+        metadata.classic?.protocolName = assignor
+        if joins[protocolInfo.leader] == nil { metadata.classic?.leader = joins.keys.min() ?? "" }
         for (id, call) in joins.sorted(by: { $0.key < $1.key }) {
-            members[id]?.epoch = head.epoch
+            members[id]?.epoch = metadata.epoch
             renewSession(of: id, &context)
-            context.output.answers.append((call, .success(.classicJoined(joined(id)))))
+            context.output.responses.append((call, .success(.classicJoined(joinResponse(id)))))
         }
         joins = [:]
     }
 
     /// Returns a member's JoinGroup response for the current generation.
-    func joined(_ id: String, skipsAssignment: Bool = false) -> ClassicJoined {
-        let terms = terms
+    func joinResponse(_ id: String, skipsAssignment: Bool = false) -> ClassicJoinResponse {
+        let terms = protocolInfo
         let isLeader = id == terms.leader
-        return ClassicJoined(
-            member: id, generation: head.epoch, protocolType: terms.protocolType,
+        return ClassicJoinResponse(
+            member: id, generation: metadata.epoch, protocolType: terms.protocolType,
             protocolName: terms.protocolName, leader: terms.leader,
             members: isLeader
                 ? members.sorted { $0.key < $1.key }.map { id, member in
-                    ClassicJoined.Member(
+                    ClassicJoinResponse.Member(
                         id: id, instance: member.instance,
                         metadata: member.metadata(for: terms.protocolName))
                 } : [],

@@ -17,16 +17,16 @@ extension ConsumerGroup {
     ///
     /// - Throws: `INCONSISTENT_GROUP_PROTOCOL` if its members do not use the consumer protocol.
     init(_ classic: ClassicGroup, _ topics: any GroupTopics) throws(Failure) {
-        self.init(name: classic.name, head: classic.head)
+        self.init(name: classic.name, metadata: classic.metadata)
         for (id, member) in classic.members.sorted(by: { $0.key < $1.key }) {
-            guard classic.terms.protocolType == ConsumerProtocol.type,
+            guard classic.protocolInfo.protocolType == ConsumerProtocol.type,
                 let subscription = member.classicSubscription,
                 let assignment = try? ConsumerProtocol.assignment(member.classicAssignment)
             else {
                 throw Failure(
                     .inconsistentGroupProtocol,
                     "group '\(name)' is a classic group whose protocol the broker cannot convert "
-                        + "(type '\(classic.terms.protocolType)'); choose another group"
+                        + "(type '\(classic.protocolInfo.protocolType)'); choose another group"
                 )
             }
             var member = member
@@ -40,13 +40,13 @@ extension ConsumerGroup {
             member.knownEpoch = member.epoch
             insert(id, member)
         }
-        assignmentBytes = heirs.count * Footprint.partition
-        changes.isHeadChanged = true
+        assignmentBytes = targetOwners.count * Footprint.partition
+        changes.isMetadataChanged = true
     }
 
     /// Restarts all sessions, and the rebalance timeout of members with partitions to revoke.
     mutating func awaitClassicMembers(_ context: inout StepContext) {
-        keepNamedPartitions(&context)
+        reserveClassicPartitions(&context)
         for (id, member) in members.sorted(by: { $0.key < $1.key }) {
             renewSession(of: id, &context)
             if !member.revoking.isEmpty { awaitRejoin(of: id, &context) }
@@ -59,12 +59,12 @@ extension ConsumerGroup {
     ///
     /// - Returns: whether any unowned partition was reserved.
     @discardableResult
-    mutating func keepNamedPartitions(_ context: inout StepContext) -> Bool {
+    mutating func reserveClassicPartitions(_ context: inout StepContext) -> Bool {
         guard classicCount > 0, !context.breaks(.namesForgotten) else { return false }
         let classic = members.filter(\.value.isClassic).sorted { $0.key < $1.key }
         var isNew = false
         // Assignments come first: a partition owned at join time may have been reassigned since.
-        for partitions in [\GroupMember.toldPartitions, \GroupMember.partitionsAtJoin] {
+        for partitions in [\GroupMember.sentPartitions, \GroupMember.partitionsAtJoin] {
             for (id, member) in classic {
                 let kept = Set(member[keyPath: partitions], context.topics).filter {
                     owners[$0] == nil
@@ -81,7 +81,7 @@ extension ConsumerGroup {
     }
 
     /// Stores the assignment that a classic member receives from its next SyncGroup.
-    mutating func noteAssignment(of id: String, _ topics: any GroupTopics) {
+    mutating func storeClassicAssignment(of id: String, _ topics: any GroupTopics) {
         guard var member = members[id], member.isClassic else { return }
         memberBytes -= member.footprintInConsumerGroup
         member.classicAssignment = ConsumerProtocol.encoded(
@@ -94,7 +94,7 @@ extension ConsumerGroup {
 
     mutating func join(
         _ request: ClassicJoin, _ context: inout StepContext
-    ) throws(Failure) -> ClassicJoined {
+    ) throws(Failure) -> ClassicJoinResponse {
         try request.check(context)
         guard request.protocolType == ConsumerProtocol.type,
             let first = request.protocols.first,
@@ -122,9 +122,9 @@ extension ConsumerGroup {
         member.instance = instance
         member.subscribe(as: subscription)
         member.assignor = ""
-        member.ownAssignors = []
+        member.clientAssignors = []
         member.classicAssignment = []
-        member.isAway = false
+        member.isTemporarilyAbsent = false
         // The member revoked every partition that it does not list before it joined.
         let owned = new == predecessor ? Set(subscription.owned, context.topics) : []
         member.assigned.formIntersection(owned)
@@ -133,16 +133,17 @@ extension ConsumerGroup {
         admit(new, member, after: predecessor, &context)
         renewSession(of: new, &context)
         if !member.revoking.isEmpty { awaitRejoin(of: new, &context) }
-        return ClassicJoined(
+        return ClassicJoinResponse(
             member: new, generation: members[new]?.epoch ?? 0, protocolType: request.protocolType,
             protocolName: first.name, leader: "", members: [])
     }
 
-    func sync(_ request: ClassicSync, _ context: inout StepContext) throws(Failure) -> GroupAnswer {
+    func sync(_ request: ClassicSync, _ context: inout StepContext) throws(Failure) -> GroupResponse
+    {
         let member = try checkClassic(request.id)
         renewSession(of: request.id.member, &context)
         return .classicSynced(
-            ClassicSynced(
+            ClassicSyncResponse(
                 protocolType: ConsumerProtocol.type,
                 protocolName: member.protocols.first?.name ?? "",
                 assignment: member.classicAssignment))
@@ -150,7 +151,7 @@ extension ConsumerGroup {
 
     mutating func heartbeat(
         _ id: ClassicMemberID, _ context: inout StepContext
-    ) throws(Failure) -> GroupAnswer {
+    ) throws(Failure) -> GroupResponse {
         let member = try checkClassic(id)
         renewSession(of: id.member, &context)
         guard hasToRejoin(member, context.topics) else {
@@ -180,13 +181,13 @@ extension ConsumerGroup {
         guard let member = members[id], !context.deadlines.contains(.rebalance(memberName(id)))
         else { return }
         context.deadlines.set(
-            .rebalance(memberName(id)), to: context.now + member.timeToGiveUp)
+            .rebalance(memberName(id)), to: context.now + member.revocationTimeout)
     }
 }
 
 extension GroupMember {
     /// The latest assignment of a classic member, which it may not have received yet.
-    var toldPartitions: [ConsumerProtocol.Partitions] {
+    var sentPartitions: [ConsumerProtocol.Partitions] {
         (try? ConsumerProtocol.assignment(classicAssignment)) ?? []
     }
 

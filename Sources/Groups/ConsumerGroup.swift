@@ -15,17 +15,17 @@ import Essentials
 struct ConsumerGroup: Sendable {
     struct OpenStream: Sendable {
         var stream: MemberStream
-        var releasesAtOnce: Bool
+        var revokesImmediately: Bool
         /// The member's epoch when the stream was opened.
         var firstEpoch: Int32 = 0
         /// The later member epoch in which each partition was assigned.
-        var givenIn: [TopicPartition: Int32] = [:]
+        var assignmentEpochs: [TopicPartition: Int32] = [:]
         /// The partitions last sent to the member, or those it owned when it connected.
-        var told: Set<TopicPartition> = []
+        var lastSent: Set<TopicPartition> = []
 
-        init(stream: MemberStream, releasesAtOnce: Bool) {
+        init(stream: MemberStream, revokesImmediately: Bool) {
             self.stream = stream
-            self.releasesAtOnce = releasesAtOnce
+            self.revokesImmediately = revokesImmediately
         }
     }
 
@@ -38,20 +38,20 @@ struct ConsumerGroup: Sendable {
 
     /// The changes since the last `finishStep`.
     struct Changes: Sendable {
-        var isHeadChanged = false
+        var isMetadataChanged = false
         /// Members that were added, changed or removed.
         var members: Set<String> = []
         /// Members whose epoch was bumped in this step.
         var inNewEpoch: Set<String> = []
         /// Members whose assignment must be sent, if they have a stream.
-        var told: Set<String> = []
+        var toNotify: Set<String> = []
         /// Members that may have partitions to revoke or to receive.
-        var unsettled: [String] = []
+        var toReconcile: [String] = []
         var hasNewTask = false
     }
 
     let name: String
-    var head: GroupHead
+    var metadata: GroupMetadata
     var members: [String: GroupMember] = [:]
     /// Members with an open stream, which have no session deadline.
     var streams: [String: OpenStream] = [:]
@@ -62,9 +62,9 @@ struct ConsumerGroup: Sendable {
     /// Partitions that several members may be consuming; they are reassigned only after all have revoked them.
     var contested: Set<TopicPartition> = []
     /// Each partition's owner in the target assignment.
-    var heirs: [TopicPartition: String] = [:]
+    var targetOwners: [TopicPartition: String] = [:]
     /// The partition count of each topic in the target assignment.
-    var sharedTopics: [TopicID: Int] = [:]
+    var assignedTopics: [TopicID: Int] = [:]
     var subscriptions: [Subscription: SubscriptionCount] = [:]
     /// The total size of the members' subscriptions.
     var subscriptionBytes = 0
@@ -84,49 +84,49 @@ struct ConsumerGroup: Sendable {
     /// The cost of pattern matching since the last assignment, where 1 is the cost of assigning a partition.
     var matchingCost = 0
     /// The earliest time of the next assignment, which batches changes in large groups.
-    var assignsFrom = MonotonicTime.zero
+    var nextAssignmentTime = MonotonicTime.zero
     var changes = Changes()
 
-    init(name: String, head: GroupHead = GroupHead()) {
+    init(name: String, metadata: GroupMetadata = GroupMetadata()) {
         self.name = name
-        self.head = head
-        self.head.classic = nil
+        self.metadata = metadata
+        self.metadata.classic = nil
     }
 
     /// Restores a group from the log and restarts its members' sessions.
     init(
-        name: String, head: GroupHead?, members: [String: GroupMember],
+        name: String, metadata: GroupMetadata?, members: [String: GroupMember],
         _ context: inout StepContext
     ) {
-        self.init(name: name, head: head ?? GroupHead())
-        if members.isEmpty, self.head.emptySince == 0 {
-            self.head.emptySince = max(context.wallClock, 1)
+        self.init(name: name, metadata: metadata ?? GroupMetadata())
+        if members.isEmpty, self.metadata.emptySince == 0 {
+            self.metadata.emptySince = max(context.wallClock, 1)
         }
         for (id, member) in members.sorted(by: { $0.key < $1.key }) {
             insert(id, member)
             // G3: epochs never decrease, even if the group's own record is lost.
-            self.head.epoch = max(self.head.epoch, member.epoch)
+            self.metadata.epoch = max(self.metadata.epoch, member.epoch)
             let session =
                 context.breaks(.sessionsNotRenewedAtTakeover) ? .zero : member.sessionTimeout
             context.deadlines.set(.session(memberName(id)), to: context.now + session)
             if self.members[id]?.revoking.isEmpty == false {
                 context.deadlines.set(
-                    .rebalance(memberName(id)), to: context.now + member.timeToGiveUp)
+                    .rebalance(memberName(id)), to: context.now + member.revocationTimeout)
             }
         }
-        for partition in heirs.keys { sharedTopics[partition.topic, default: 0] += 1 }
-        assignmentBytes = heirs.count * Footprint.partition
-        if context.breaks(.epochsRestartAtTakeover) { self.head.epoch = 0 }
+        for partition in targetOwners.keys { assignedTopics[partition.topic, default: 0] += 1 }
+        assignmentBytes = targetOwners.count * Footprint.partition
+        if context.breaks(.epochsRestartAtTakeover) { self.metadata.epoch = 0 }
         changes = Changes()
-        keepNamedPartitions(&context)
+        reserveClassicPartitions(&context)
         matchTopics(context.topics)
-        if isOutdated(context.topics) { beginEpoch() }
+        if isOutdated(context.topics) { bumpEpoch() }
     }
 
     var footprint: Int {
         // The indexes also hold partitions being revoked, and never shrink.
-        let indexBytes = (owners.capacity + heirs.capacity) * Footprint.partition / 4
-        return head.footprint + memberBytes + max(assignmentBytes, indexBytes) + matchBytes
+        let indexBytes = (owners.capacity + targetOwners.capacity) * Footprint.partition / 4
+        return metadata.footprint + memberBytes + max(assignmentBytes, indexBytes) + matchBytes
     }
 
     func memberName(_ id: String) -> MemberName { MemberName(group: name, member: id) }
@@ -142,10 +142,10 @@ struct ConsumerGroup: Sendable {
         member.assigned.subtract(taken)
         member.revoking.formUnion(taken)
         contested.formUnion(member.revoking.filter { owners[$0] != nil })
-        member.target = member.target.filter { heirs[$0] == nil }
+        member.target = member.target.filter { targetOwners[$0] == nil }
         for partition in member.assigned { owners[partition] = id }
         for partition in member.revoking where owners[partition] == nil { owners[partition] = id }
-        for partition in member.target { heirs[partition] = id }
+        for partition in member.target { targetOwners[partition] = id }
         if let instance = member.instance, instances[instance] != nil { member.instance = nil }
         if let instance = member.instance { instances[instance] = id }
         count(member.subscription, by: 1)
@@ -153,10 +153,10 @@ struct ConsumerGroup: Sendable {
         members[id] = member
         memberBytes += member.footprintInConsumerGroup
         changes.members.insert(id)
-        if head.emptySince != 0 {
-            head.emptySince = 0
-            head.knownTopics = [:]
-            changes.isHeadChanged = true
+        if metadata.emptySince != 0 {
+            metadata.emptySince = 0
+            metadata.knownTopics = [:]
+            changes.isMetadataChanged = true
         }
     }
 
@@ -176,21 +176,23 @@ struct ConsumerGroup: Sendable {
         memberBytes -= member.footprintInConsumerGroup
         count(member.subscription, by: -1)
         if member.isClassic { classicCount -= 1 }
-        for partition in member.target { heirs[partition] = nil }
+        for partition in member.target { targetOwners[partition] = nil }
         release(member.assigned.union(member.revoking), of: id)
         changes.members.insert(id)
     }
 
     /// Removes a member and bumps the group epoch, so that its partitions are reassigned.
-    mutating func end(_ id: String, because reason: Failure, _ context: inout StepContext) {
+    mutating func removeAndRebalance(
+        _ id: String, because reason: Failure, _ context: inout StepContext
+    ) {
         guard members[id] != nil else { return }
         remove(id, because: reason, &context)
-        beginEpoch()
+        bumpEpoch()
         if members.isEmpty {
-            head.emptySince = max(context.wallClock, 1)
-            head.assignmentEpoch = head.epoch
-            head.knownTopics = sharedTopics
-            (sharedTopics, owners, heirs, members) = ([:], [:], [:], [:])
+            metadata.emptySince = max(context.wallClock, 1)
+            metadata.assignmentEpoch = metadata.epoch
+            metadata.knownTopics = assignedTopics
+            (assignedTopics, owners, targetOwners, members) = ([:], [:], [:], [:])
             (assignmentBytes, matchBytes, isCapped) = (0, 0, false)
             context.deadlines.cancel(.assignment(group: name))
         }
@@ -220,31 +222,31 @@ struct ConsumerGroup: Sendable {
             count(member.subscription, by: 1)
             count(old.subscription, by: -1)
         }
-        if old.wantsOther(than: member) { beginEpoch() }
+        if old.needsReassignment(toBecome: member) { bumpEpoch() }
     }
 
     // MARK: Epochs
 
     /// Bumps the group epoch, which invalidates the target assignment.
-    mutating func beginEpoch() {
-        head.epoch = head.epoch.nextEpoch
+    mutating func bumpEpoch() {
+        metadata.epoch = metadata.epoch.nextEpoch
         task = nil
-        changes.isHeadChanged = true
+        changes.isMetadataChanged = true
     }
 
     /// Gives a member a new epoch, at most once per step.
-    mutating func beginEpoch(of id: String) {
+    mutating func bumpEpoch(of id: String) {
         guard let member = members[id], changes.inNewEpoch.insert(id).inserted else { return }
-        if member.epoch >= head.epoch {
+        if member.epoch >= metadata.epoch {
             // This bump does not invalidate the target assignment.
-            let isCurrent = head.assignmentEpoch == head.epoch
-            head.epoch = head.epoch.nextEpoch
-            if isCurrent { head.assignmentEpoch = head.epoch }
-            changes.isHeadChanged = true
+            let isCurrent = metadata.assignmentEpoch == metadata.epoch
+            metadata.epoch = metadata.epoch.nextEpoch
+            if isCurrent { metadata.assignmentEpoch = metadata.epoch }
+            changes.isMetadataChanged = true
         }
-        members[id]?.epoch = head.epoch
+        members[id]?.epoch = metadata.epoch
         changes.members.insert(id)
-        changes.told.insert(id)
+        changes.toNotify.insert(id)
     }
 
     // MARK: Finishing a step
@@ -255,25 +257,26 @@ struct ConsumerGroup: Sendable {
     ///   - requester: the member that sent the request. Members without a stream reconcile only in their own requests,
     ///     since they cannot be notified.
     ///   - unstable: partitions with a pending transactional offset commit.
-    mutating func settle(
-        speaker: String? = nil, offsets: GroupOffsets?, unstable: Set<TopicPartition>,
+    mutating func finishStep(
+        requester: String? = nil, offsets: GroupOffsets?, unstable: Set<TopicPartition>,
         _ context: inout StepContext
     ) {
-        if head.assignmentEpoch != head.epoch, !members.isEmpty { shareOut(&context) }
-        reconcile(speaker: speaker, unstable: unstable, &context)
+        if metadata.assignmentEpoch != metadata.epoch, !members.isEmpty { computeTarget(&context) }
+        reconcile(requester: requester, unstable: unstable, &context)
 
         context.write(
-            name, changes.isHeadChanged ? head : nil, members, changed: changes.members)
-        var untold: Set<String> = []
-        for id in changes.told.sorted() {
+            name, changes.isMetadataChanged ? metadata : nil, members, changed: changes.members)
+        var deferred: Set<String> = []
+        for id in changes.toNotify.sorted() {
             guard let open = streams[id], let member = members[id] else { continue }
             // G5: a replacement process must wait for its predecessor's open transaction to learn the offsets.
-            if unstable.contains(where: { member.assigned.contains($0) && !open.told.contains($0) })
-            {
-                untold.insert(id)
+            if unstable.contains(where: {
+                member.assigned.contains($0) && !open.lastSent.contains($0)
+            }) {
+                deferred.insert(id)
                 continue
             }
-            streams[id]?.told = member.assigned
+            streams[id]?.lastSent = member.assigned
             let assignment = MemberAssignment(
                 member: id, epoch: member.epoch, sessionTimeout: member.sessionTimeout,
                 partitions: member.assigned.sorted().map { ($0, offsets?[$0]) })
@@ -281,7 +284,7 @@ struct ConsumerGroup: Sendable {
         }
         if changes.hasNewTask { sendTask(&context) }
         changes = Changes()
-        changes.told = untold
+        changes.toNotify = deferred
     }
 }
 

@@ -29,7 +29,7 @@ extension GroupCoordinator {
         invariant(
             offsets.values.allSatisfy { !$0.isEmpty }, "a group has an empty table of offsets")
         invariant(
-            context.output.records.isEmpty && context.output.answers.isEmpty
+            context.output.records.isEmpty && context.output.responses.isEmpty
                 && context.output.events.isEmpty, "a step left output behind")
     }
 }
@@ -37,7 +37,7 @@ extension GroupCoordinator {
 extension ConsumerGroup {
     fileprivate func checkInvariants(_ context: StepContext) {
         var owners: [TopicPartition: String] = [:]
-        var heirs: [TopicPartition: String] = [:]
+        var targetOwners: [TopicPartition: String] = [:]
         var instances: [String: String] = [:]
         var subscribed: [Subscription: Int] = [:]
         var classicCount = 0
@@ -50,7 +50,7 @@ extension ConsumerGroup {
                 invariant(other == nil, "G1: \(partition) belongs to \(id) and \(other ?? "")")
             }
             for partition in member.target {
-                let other = heirs.updateValue(id, forKey: partition)
+                let other = targetOwners.updateValue(id, forKey: partition)
                 invariant(other == nil, "G2: \(partition) is targeted at \(id) and \(other ?? "")")
             }
             if let instance = member.instance {
@@ -60,7 +60,7 @@ extension ConsumerGroup {
             subscribed[member.subscription, default: 0] += 1
             if member.isClassic { classicCount += 1 }
             invariant(
-                member.epoch <= head.epoch && member.knownEpoch <= member.epoch,
+                member.epoch <= metadata.epoch && member.knownEpoch <= member.epoch,
                 "G3: \(id) is in epoch \(member.epoch), which the group has not reached")
             let hasSession = context.deadlines.contains(.session(memberName(id)))
             invariant(
@@ -79,7 +79,7 @@ extension ConsumerGroup {
             members.values.allSatisfy { $0.revoking.allSatisfy { owners[$0] != nil } },
             "G1: a partition pending revocation has no owner")
         invariant(owners == self.owners, "the index of owners is wrong")
-        invariant(heirs == self.heirs, "the index of targets is wrong")
+        invariant(targetOwners == self.targetOwners, "the index of targets is wrong")
         invariant(classicCount == self.classicCount, "classic members are miscounted")
         invariant(instances == self.instances, "the index of instance ids is wrong")
         invariant(subscribed == subscriptions.mapValues(\.members), "subscriptions are miscounted")
@@ -90,11 +90,11 @@ extension ConsumerGroup {
                     $0 + $1.footprintInConsumerGroup
                 }, "X5: the footprints of the members are miscounted")
         invariant(streams.keys.allSatisfy { members[$0] != nil }, "a stream without a member")
-        invariant(members.isEmpty == (head.emptySince != 0), "emptySince is inconsistent")
-        if head.assignmentEpoch == head.epoch {
+        invariant(members.isEmpty == (metadata.emptySince != 0), "emptySince is inconsistent")
+        if metadata.assignmentEpoch == metadata.epoch {
             invariant(
-                heirs.count == sharedTopics.values.reduce(0, +),
-                "G2: the target has \(heirs.count) partitions, expected \(sharedTopics)")
+                targetOwners.count == assignedTopics.values.reduce(0, +),
+                "G2: the target has \(targetOwners.count) partitions, expected \(assignedTopics)")
         } else {
             invariant(
                 members.isEmpty || context.deadlines.contains(.assignment(group: name)),
@@ -115,7 +115,7 @@ extension ClassicGroup {
             invariant(
                 context.deadlines.contains(.session(memberName(id))) != isWaiting,
                 "\(id) has both a parked request and a session deadline, or neither")
-            invariant(member.epoch <= head.epoch, "G3: \(id) is ahead of its group")
+            invariant(member.epoch <= metadata.epoch, "G3: \(id) is ahead of its group")
         }
         invariant(instances == self.instances, "the index of instance ids is wrong")
         invariant(footprint == currentFootprint, "X5: the footprint of \(name) is out of date")
@@ -126,10 +126,10 @@ extension ClassicGroup {
         let isTimed =
             switch phase {
             case .empty, .stable: false
-            case .gathering, .preparing, .completing: true
+            case .initialDelay, .preparing, .completing: true
             }
         invariant(
-            context.deadlines.contains(.round(group: name)) == isTimed,
+            context.deadlines.contains(.phase(group: name)) == isTimed,
             "the phase deadline of \(name) does not match its phase")
         invariant(syncs.isEmpty || phase == .completing, "a sync is parked in the wrong phase")
         invariant(

@@ -10,34 +10,34 @@ extension GroupCoordinator {
             throw Failure(
                 .invalidRequest, "a stream cannot be opened with a negative member epoch")
         }
-        let id = try hear(request)
+        let id = try applyHeartbeat(request)
         consumers[request.group]?.attach(stream, to: id, &context)
-        settle(request.group, speaker: id)
+        finishStep(request.group, requester: id)
     }
 
-    mutating func heartbeat(_ request: MemberHeartbeat) throws(Failure) -> GroupAnswer {
+    mutating func heartbeat(_ request: MemberHeartbeat) throws(Failure) -> GroupResponse {
         guard request.epoch >= 0 else { return try leave(request) }
-        let id = try hear(request)
+        let id = try applyHeartbeat(request)
         consumers[request.group]?.renewSession(of: id, &context)
-        settle(request.group, speaker: id)
-        guard let answer = consumers[request.group]?.answer(to: request, id, context.settings)
+        finishStep(request.group, requester: id)
+        guard let response = consumers[request.group]?.response(to: request, id, context.settings)
         else { throw .unknownMember(id, of: request.group) }
-        return .heartbeat(answer)
+        return .heartbeat(response)
     }
 
     /// Applies a heartbeat, creating or upgrading the group on a join, and returns the member id.
-    private mutating func hear(_ request: MemberHeartbeat) throws(Failure) -> String {
+    private mutating func applyHeartbeat(_ request: MemberHeartbeat) throws(Failure) -> String {
         try checkGroupName(request.group)
         try checkMemberNames(request.member, request.instance)
         guard request.epoch == MemberHeartbeat.joining else {
             guard consumers[request.group] != nil else {
                 throw .unknownMember(request.member, of: request.group)
             }
-            try consumers[request.group]?.hear(request, &context)
+            try consumers[request.group]?.applyHeartbeat(request, &context)
             return request.member
         }
         context.isGroupNew = isNew(request.group)
-        beginGrownTopics(of: request.group)
+        initializeGrownTopics(of: request.group)
         if let id = try consumers[request.group]?.join(request, &context) { return id }
         guard let classic = classics[request.group] else {
             var group = ConsumerGroup(name: request.group)
@@ -49,38 +49,38 @@ extension GroupCoordinator {
         try context.admit(classic.growthAsConsumerGroup, to: request.group)
         var group = try ConsumerGroup(classic, context.topics)
         let id = try group.join(request, &context)
-        classic.dismissCalls(&context)
+        classic.failParkedRequests(&context)
         group.awaitClassicMembers(&context)
         classics[request.group] = nil
         consumers[request.group] = group
         return id
     }
 
-    private mutating func leave(_ request: MemberHeartbeat) throws(Failure) -> GroupAnswer {
+    private mutating func leave(_ request: MemberHeartbeat) throws(Failure) -> GroupResponse {
         let (group, id) = (request.group, request.member)
         try checkGroupName(group)
         try checkMemberNames(id, request.instance)
-        guard request.epoch >= MemberHeartbeat.leavingForAWhile else {
+        guard request.epoch >= MemberHeartbeat.leavingTemporarily else {
             throw Failure(.invalidRequest, "there is no member epoch \(request.epoch)")
         }
         guard let member = try consumers[group]?.member(id, instance: request.instance) else {
             throw .unknownMember(id, of: group)
         }
-        if request.epoch == MemberHeartbeat.leavingForAWhile, member.instance != nil {
-            consumers[group]?.stepAside(id, &context)
+        if request.epoch == MemberHeartbeat.leavingTemporarily, member.instance != nil {
+            consumers[group]?.markAbsent(id, &context)
         } else {
-            consumers[group]?.end(id, because: .hasLeft(id, group), &context)
+            consumers[group]?.removeAndRebalance(id, because: .hasLeft(id, group), &context)
         }
-        settle(group)
+        finishStep(group)
         return .heartbeat(
-            HeartbeatAnswer(
+            MemberHeartbeatResponse(
                 member: id, epoch: request.epoch,
                 heartbeatInterval: context.settings.heartbeatInterval, assignment: nil))
     }
 
     mutating func leave(
         _ group: String, member: String?, instance: String?
-    ) throws(Failure) -> GroupAnswer {
+    ) throws(Failure) -> GroupResponse {
         try checkGroupName(group)
         try checkMemberNames(member, instance)
         let holder = instance.flatMap {
@@ -90,22 +90,22 @@ extension GroupCoordinator {
         if let instance, let holder, holder != id { throw .fencedInstance(instance, of: group) }
         let isKnown =
             consumers[group]?.members[id] != nil || classics[group]?.members[id] != nil
-            || classics[group]?.newcomers.contains(id) == true
+            || classics[group]?.pendingMembers.contains(id) == true
         guard isKnown else { throw .unknownMember(id, of: group) }
-        consumers[group]?.end(id, because: .hasLeft(id, group), &context)
-        classics[group]?.end(id, because: .hasLeft(id, group), &context)
-        settle(group)
+        consumers[group]?.removeAndRebalance(id, because: .hasLeft(id, group), &context)
+        classics[group]?.removeAndRebalance(id, because: .hasLeft(id, group), &context)
+        finishStep(group)
         return .done
     }
 
-    mutating func take(_ proposal: ProposedAssignment) throws(Failure) -> GroupAnswer {
+    mutating func applyProposal(_ proposal: ProposedAssignment) throws(Failure) -> GroupResponse {
         try checkGroupName(proposal.group)
         try checkMemberNames(proposal.member)
         guard consumers[proposal.group] != nil else {
             throw .unknownMember(proposal.member, of: proposal.group)
         }
-        try consumers[proposal.group]?.take(proposal, &context)
-        settle(proposal.group)
+        try consumers[proposal.group]?.installTarget(proposal, &context)
+        finishStep(proposal.group)
         return .done
     }
 }
@@ -115,8 +115,8 @@ extension GroupCoordinator {
 extension GroupCoordinator {
     /// - Returns: `nil` if the response is already in the output, or waits for other members.
     mutating func join(
-        _ request: ClassicJoin, _ call: CallNumber
-    ) throws(Failure) -> GroupAnswer? {
+        _ request: ClassicJoin, _ call: PendingRequestID
+    ) throws(Failure) -> GroupResponse? {
         let (name, id) = (request.id.group, request.id)
         try checkGroupName(name)
         try checkMemberNames(id.member, id.instance)
@@ -126,36 +126,37 @@ extension GroupCoordinator {
                 return .classicMemberID(context.newMemberID(for: request.client))
             }
             guard let joined = try consumers[name]?.join(request, &context) else { return nil }
-            settle(name, speaker: joined.member)
+            finishStep(name, requester: joined.member)
             return .classicJoined(joined)
         }
         if classics[name] != nil {
             try classics[name]?.join(request, call, &context)
         } else {
-            beginGrownTopics(of: name)
-            var group = ClassicGroup(name: name, head: consumers[name]?.head ?? GroupHead())
+            initializeGrownTopics(of: name)
+            var group = ClassicGroup(
+                name: name, metadata: consumers[name]?.metadata ?? GroupMetadata())
             try group.join(request, call, &context)
             consumers[name] = nil
             classics[name] = group
         }
-        settle(name)
+        finishStep(name)
         return nil
     }
 
     /// - Returns: `nil` if the response is already in the output, or waits for the leader's assignment.
     mutating func sync(
-        _ request: ClassicSync, _ call: CallNumber
-    ) throws(Failure) -> GroupAnswer? {
+        _ request: ClassicSync, _ call: PendingRequestID
+    ) throws(Failure) -> GroupResponse? {
         try check(request.id)
         if let synced = try consumers[request.id.group]?.sync(request, &context) { return synced }
         try classics[request.id.group]?.sync(request, call, &context)
-        settle(request.id.group)
+        finishStep(request.id.group)
         return nil
     }
 
-    mutating func heartbeat(_ id: ClassicMemberID) throws(Failure) -> GroupAnswer? {
+    mutating func heartbeat(_ id: ClassicMemberID) throws(Failure) -> GroupResponse? {
         try check(id)
-        if let answer = try consumers[id.group]?.heartbeat(id, &context) { return answer }
+        if let response = try consumers[id.group]?.heartbeat(id, &context) { return response }
         return try classics[id.group]?.heartbeat(id, &context)
     }
 

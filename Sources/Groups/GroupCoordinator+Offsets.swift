@@ -4,10 +4,10 @@ import Essentials
 extension GroupCoordinator {
     // MARK: Commits
 
-    mutating func commit(_ request: OffsetCommitRequest) throws(Failure) -> GroupAnswer {
+    mutating func commit(_ request: OffsetCommitRequest) throws(Failure) -> GroupResponse {
         let results = admit(try check(request), to: request.group)
         for case .success(let committed) in results { store(committed, of: request.group) }
-        return .committed(results.map(\.refusal))
+        return .committed(results.map(\.rejection))
     }
 
     /// Returns, for each entry of the request, the offset to commit or the error.
@@ -110,7 +110,7 @@ extension GroupCoordinator {
     ///
     /// G9: no record is skipped. Without a committed offset, members that reset to the latest offset would miss records
     /// produced before they discovered the partition.
-    mutating func beginNewPartitions(of changed: Set<TopicID>, since old: any GroupTopics) {
+    mutating func initializeNewPartitions(of changed: Set<TopicID>, since old: any GroupTopics) {
         for id in changed.sorted() {
             guard let topic = context.topics.topic(id) else { continue }
             let new = topic.partitions(from: old.topic(id)?.partitionCount ?? 0)
@@ -118,14 +118,14 @@ extension GroupCoordinator {
             let readers =
                 consumers.values.filter { $0.subscribes(to: topic) }.map(\.name)
                 + classics.values.filter { $0.consumes(topic.name) }.map(\.name)
-            for group in readers.sorted() { begin(new, of: group) }
+            for group in readers.sorted() { initializeOffsets(new, of: group) }
         }
     }
 
     /// Commits offset 0 for partitions added to the group's last topics while it was empty.
-    mutating func beginGrownTopics(of group: String) {
-        guard let known = consumers[group]?.head.knownTopics, !known.isEmpty else { return }
-        begin(
+    mutating func initializeGrownTopics(of group: String) {
+        guard let known = consumers[group]?.metadata.knownTopics, !known.isEmpty else { return }
+        initializeOffsets(
             known.flatMap { id, count in
                 context.topics.topic(id)?.partitions(from: count) ?? []
             }, of: group)
@@ -135,7 +135,7 @@ extension GroupCoordinator {
     ///
     /// X5: these offsets may overdraw the quota, since members could skip records without them. They cannot be exempt,
     /// because one new topic adds them to any number of groups.
-    mutating func begin(_ partitions: [TopicPartition], of group: String) {
+    mutating func initializeOffsets(_ partitions: [TopicPartition], of group: String) {
         var starts: [CommittedOffset] = []
         for partition in partitions.sorted() where offsets[group]?[partition] == nil {
             guard let topic = context.topics.topic(partition.topic) else { continue }
@@ -154,10 +154,10 @@ extension GroupCoordinator {
 
     mutating func deleteOffsets(
         of group: String, _ partitions: [TopicPartition]
-    ) throws(Failure) -> GroupAnswer {
+    ) throws(Failure) -> GroupResponse {
         try checkGroupName(group)
         guard exists(group) else { throw .groupNotFound(group) }
-        var refusals: [Failure?] = []
+        var errors: [Failure?] = []
         for partition in partitions {
             let topic =
                 context.topics.topic(partition.topic)?.name ?? offsets[group]?[partition]?.topicName
@@ -165,19 +165,19 @@ extension GroupCoordinator {
                 consumers[group]?.subscribes(to: topic) ?? classics[group]?.subscribes(to: topic)
                     ?? false
             {
-                refusals.append(
+                errors.append(
                     Failure(
                         .groupSubscribedToTopic,
                         "group '\(group)' is subscribed to '\(topic)'; stop its members first"))
             } else {
                 removeOffset(of: group, partition)
-                refusals.append(nil)
+                errors.append(nil)
             }
         }
-        return .committed(refusals)
+        return .committed(errors)
     }
 
-    mutating func deleteGroup(_ group: String) throws(Failure) -> GroupAnswer {
+    mutating func deleteGroup(_ group: String) throws(Failure) -> GroupResponse {
         try checkGroupName(group)
         guard exists(group) else { throw .groupNotFound(group) }
         let count = consumers[group]?.members.count ?? classics[group]?.members.count ?? 0
@@ -201,11 +201,11 @@ extension GroupCoordinator {
     /// Removes a group that has no members and no offsets.
     private mutating func removeEmpty(_ group: String) {
         // A pending member finds out when it joins.
-        classics[group]?.dismissCalls(&context)
-        let isOnRecord =
+        classics[group]?.failParkedRequests(&context)
+        let isStored =
             consumers.removeValue(forKey: group) != nil
-            || classics.removeValue(forKey: group).map { !$0.isVoid } == true
-        if isOnRecord { context.output.records.append(.groupRemoved(group)) }
+            || classics.removeValue(forKey: group).map { !$0.isUnused } == true
+        if isStored { context.output.records.append(.groupRemoved(group)) }
         charge(group)
     }
 
@@ -217,10 +217,10 @@ extension GroupCoordinator {
     /// Returns when the group became empty: 0 if it never had members, `nil` if it has some.
     private func emptySince(_ group: String) -> Int64? {
         if let group = consumers[group] {
-            return group.members.isEmpty ? group.head.emptySince : nil
+            return group.members.isEmpty ? group.metadata.emptySince : nil
         }
         if let group = classics[group] {
-            return group.members.isEmpty ? group.head.emptySince : nil
+            return group.members.isEmpty ? group.metadata.emptySince : nil
         }
         return 0
     }
@@ -237,10 +237,10 @@ extension GroupCoordinator {
             for committed in offsets[group]?.offsets(in: topic) ?? [] {
                 if context.breaks(.offsetsInherited) {
                     var inherited = committed
-                    guard let heir = context.topics.topic(named: committed.topicName) else {
+                    guard let recreated = context.topics.topic(named: committed.topicName) else {
                         continue
                     }
-                    inherited.partition.topic = heir.id
+                    inherited.partition.topic = recreated.id
                     offsets[group]?.set(inherited)
                 } else {
                     removeOffset(of: group, committed.partition)
@@ -275,7 +275,7 @@ extension GroupCoordinator {
 }
 
 extension Result<CommittedOffset, Essentials.Failure> {
-    var refusal: Failure? { if case .failure(let error) = self { error } else { nil } }
+    var rejection: Failure? { if case .failure(let error) = self { error } else { nil } }
 }
 
 /// The member that sent a commit.
@@ -284,11 +284,11 @@ struct Committer {
     var member: GroupMember
     /// The member epoch in the request.
     var epoch: Int32
-    var givenIn: [TopicPartition: Int32]
+    var assignmentEpochs: [TopicPartition: Int32]
 
     /// Returns whether the member owns or is revoking the partition, and already had it in the request's epoch.
     func has(_ partition: TopicPartition) -> Bool {
-        member.has(partition) && givenIn[partition] ?? 0 <= epoch
+        member.has(partition) && assignmentEpochs[partition] ?? 0 <= epoch
     }
 }
 
@@ -315,6 +315,7 @@ extension ConsumerGroup {
                     + "epoch for the partitions that it still owns")
         }
         return Committer(
-            id: id, member: member, epoch: request.epoch, givenIn: streams[id]?.givenIn ?? [:])
+            id: id, member: member, epoch: request.epoch,
+            assignmentEpochs: streams[id]?.assignmentEpochs ?? [:])
     }
 }

@@ -17,7 +17,7 @@ extension GroupCoordinator {
 
     mutating func commit(
         _ request: OffsetCommitRequest, producerID: Int64, number: Int64
-    ) throws(Failure) -> GroupAnswer {
+    ) throws(Failure) -> GroupResponse {
         // T13: zombies are fenced by member epoch. Producers older than KIP-447 send no member id or epoch.
         let isFenced = !request.member.isEmpty || request.epoch >= 0
         let group = request.group
@@ -36,7 +36,7 @@ extension GroupCoordinator {
             chargePending(of: group)
             context.output.records.append(.pending(group: group, producerID: producerID, next))
         }
-        return .committed(results.map(\.refusal))
+        return .committed(results.map(\.rejection))
     }
 
     mutating func endTransaction(in group: String, producerID: Int64, number: Int64, commits: Bool)
@@ -51,9 +51,9 @@ extension GroupCoordinator {
             }
         }
         removePending(of: group, producerID: producerID)
-        let heirs = known.offsets.compactMap { consumers[group]?.heirs[$0.partition] }
-        consumers[group]?.changes.unsettled += heirs
-        settle(group)
+        let targetOwners = known.offsets.compactMap { consumers[group]?.targetOwners[$0.partition] }
+        consumers[group]?.changes.toReconcile += targetOwners
+        finishStep(group)
     }
 
     mutating func removePending(of group: String, producerID: Int64) {

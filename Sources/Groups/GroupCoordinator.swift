@@ -12,7 +12,7 @@ package struct GroupCoordinator: Sendable {
     /// A group's replayed state, before `finishLoading`.
     private struct StoredGroup: Sendable {
         var owner = Principal.anonymous
-        var head: GroupHead?
+        var metadata: GroupMetadata?
         var members: [String: GroupMember] = [:]
     }
 
@@ -69,9 +69,9 @@ package struct GroupCoordinator: Sendable {
             pending[group, default: [:]][producerID] = offsets
             if pending[group]?.isEmpty == true { pending[group] = nil }
         case .group(let group, let head):
-            stored[group, default: StoredGroup()].head = head
+            stored[group, default: StoredGroup()].metadata = head
         case .groupRemoved(let group):
-            stored[group]?.head = nil
+            stored[group]?.metadata = nil
         case .member(let group, let id, let member):
             stored[group, default: StoredGroup()].members[id] = member
         case .memberRemoved(let group, let id):
@@ -80,36 +80,36 @@ package struct GroupCoordinator: Sendable {
         // Drop deleted groups now: the log may hold far more of them than ever existed at once.
         let name = record.group
         if offsets[name]?.isEmpty == true { offsets[name] = nil }
-        if !exists(name), stored[name]?.head == nil, stored[name]?.members.isEmpty == true {
+        if !exists(name), stored[name]?.metadata == nil, stored[name]?.members.isEmpty == true {
             stored[name] = nil
         }
     }
 
     /// Builds the replayed groups and restarts their members' sessions.
-    package mutating func loaded(now: MonotonicTime, wallClock: Int64) -> GroupOutput {
+    package mutating func finishLoading(now: MonotonicTime, wallClock: Int64) -> GroupOutput {
         begin(now, wallClock)
         removeOffsetsOfDeletedTopics()
         for (name, group) in stored.sorted(by: { $0.key < $1.key }) {
             context.accounts.setOwner(group.owner, of: name)
             pendingAccounts.setOwner(group.owner, of: name)
             chargePending(of: name)
-            guard group.head != nil || !group.members.isEmpty else {
+            guard group.metadata != nil || !group.members.isEmpty else {
                 charge(name)
                 continue
             }
-            if let head = group.head, head.classic != nil {
+            if let head = group.metadata, head.classic != nil {
                 classics[name] = ClassicGroup(
-                    name: name, head: head, members: group.members, &context)
+                    name: name, metadata: head, members: group.members, &context)
             } else {
-                let loaded = ConsumerGroup(
-                    name: name, head: group.head, members: group.members, &context)
-                consumers[name] = loaded
+                let restored = ConsumerGroup(
+                    name: name, metadata: group.metadata, members: group.members, &context)
+                consumers[name] = restored
                 // The target was current, so these partitions were created after the previous coordinator computed it.
-                if let head = group.head, head.assignmentEpoch == head.epoch {
-                    begin(loaded.partitionsWithoutHeir(context.topics), of: name)
+                if let head = group.metadata, head.assignmentEpoch == head.epoch {
+                    initializeOffsets(restored.partitionsWithoutTarget(context.topics), of: name)
                 }
             }
-            settle(name)
+            finishStep(name)
         }
         stored = [:]
         return end()
@@ -127,8 +127,8 @@ package struct GroupCoordinator: Sendable {
         (context.caller, context.isGroupNew) = (caller, false)
         switch input {
         case .join(let request, let stream, let releasesAtOnce):
-            var open = ConsumerGroup.OpenStream(stream: stream, releasesAtOnce: releasesAtOnce)
-            open.told = Set(request.owned ?? [])
+            var open = ConsumerGroup.OpenStream(stream: stream, revokesImmediately: releasesAtOnce)
+            open.lastSent = Set(request.owned ?? [])
             do throws(Failure) {
                 _ = try join(request, open)
             } catch {
@@ -138,37 +138,37 @@ package struct GroupCoordinator: Sendable {
             // Expected race: the member has already left or opened another stream.
             if let member = context.streams.removeValue(forKey: stream) {
                 consumers[member.group]?.streamEnded(member.member, isGone: isGone, &context)
-                settle(member.group)
+                finishStep(member.group)
             }
         case .heartbeat(let request, let call):
-            answer(call) { (groups) throws(Failure) in try groups.heartbeat(request) }
+            respond(call) { (groups) throws(Failure) in try groups.heartbeat(request) }
         case .propose(let proposal, let call):
-            answer(call) { (groups) throws(Failure) in try groups.take(proposal) }
+            respond(call) { (groups) throws(Failure) in try groups.applyProposal(proposal) }
         case .leave(let group, let member, let instance, let call):
-            answer(call) { (groups) throws(Failure) in
+            respond(call) { (groups) throws(Failure) in
                 try groups.leave(group, member: member, instance: instance)
             }
         case .classicJoin(let request, let call):
-            answer(call) { (groups) throws(Failure) in try groups.join(request, call) }
+            respond(call) { (groups) throws(Failure) in try groups.join(request, call) }
         case .classicSync(let request, let call):
-            answer(call) { (groups) throws(Failure) in try groups.sync(request, call) }
+            respond(call) { (groups) throws(Failure) in try groups.sync(request, call) }
         case .classicHeartbeat(let member, let call):
-            answer(call) { (groups) throws(Failure) in try groups.heartbeat(member) }
+            respond(call) { (groups) throws(Failure) in try groups.heartbeat(member) }
         case .commit(let request, let call):
-            answer(call) { (groups) throws(Failure) in try groups.commit(request) }
+            respond(call) { (groups) throws(Failure) in try groups.commit(request) }
         case .commitInTransaction(let request, let producerID, let number, let call):
-            answer(call) { (groups) throws(Failure) in
+            respond(call) { (groups) throws(Failure) in
                 try groups.commit(request, producerID: producerID, number: number)
             }
         case .endTransaction(let group, let producerID, let number, let commits, let call):
             endTransaction(in: group, producerID: producerID, number: number, commits: commits)
-            context.output.answers.append((call, .success(.done)))
+            context.output.responses.append((call, .success(.done)))
         case .deleteOffsets(let group, let partitions, let call):
-            answer(call) { (groups) throws(Failure) in
+            respond(call) { (groups) throws(Failure) in
                 try groups.deleteOffsets(of: group, partitions)
             }
         case .deleteGroup(let group, let call):
-            answer(call) { (groups) throws(Failure) in try groups.deleteGroup(group) }
+            respond(call) { (groups) throws(Failure) in try groups.deleteGroup(group) }
         case .topicsChanged(let topics, let changed):
             topicsChanged(topics, changed)
         case .settingsChanged(let settings):
@@ -196,36 +196,36 @@ package struct GroupCoordinator: Sendable {
             context.deadlines.set(
                 .retention, to: context.now + context.settings.retentionCheckInterval)
         }
-        context.deadlines.settle()
+        context.deadlines.normalize()
         defer { context.output = GroupOutput() }
         return context.output
     }
 
     /// - Parameter work: returns `nil` if it has responded itself or parked the request.
-    private mutating func answer(
-        _ call: CallNumber, _ work: (inout Self) throws(Failure) -> GroupAnswer?
+    private mutating func respond(
+        _ call: PendingRequestID, _ work: (inout Self) throws(Failure) -> GroupResponse?
     ) {
         do throws(Failure) {
-            if let answer = try work(&self) {
-                context.output.answers.append((call, .success(answer)))
+            if let response = try work(&self) {
+                context.output.responses.append((call, .success(response)))
             }
         } catch {
-            context.output.answers.append((call, .failure(error)))
+            context.output.responses.append((call, .failure(error)))
         }
     }
 
     /// Finishes a step for one group: downgrades it if needed, emits its changes and updates its charge.
-    mutating func settle(_ group: String, speaker: String? = nil) {
+    mutating func finishStep(_ group: String, requester: String? = nil) {
         if consumers[group]?.hasOnlyClassicMembers == true,
             let left = consumers.removeValue(forKey: group)
         {
             classics[group] = ClassicGroup(left, &context)
         }
-        classics[group]?.settle(&context)
-        if classics[group]?.isVoid == true { classics[group] = nil }
+        classics[group]?.finishStep(&context)
+        if classics[group]?.isUnused == true { classics[group] = nil }
         let unstable = unstablePartitions(of: group)
-        consumers[group]?.settle(
-            speaker: speaker, offsets: offsets[group], unstable: unstable, &context)
+        consumers[group]?.finishStep(
+            requester: requester, offsets: offsets[group], unstable: unstable, &context)
         charge(group)
     }
 
@@ -237,8 +237,8 @@ package struct GroupCoordinator: Sendable {
         while let due = context.deadlines.removeFirst(until: context.now) {
             switch due {
             case .session(let name):
-                consumers[name.group]?.sessionEnded(name.member, &context)
-                classics[name.group]?.sessionEnded(name.member, &context)
+                consumers[name.group]?.sessionExpired(name.member, &context)
+                classics[name.group]?.sessionExpired(name.member, &context)
                 groups.insert(name.group)
             case .rebalance(let name):
                 consumers[name.group]?.rebalanceTimedOut(name.member, &context)
@@ -246,14 +246,14 @@ package struct GroupCoordinator: Sendable {
             case .assignment(let group):
                 consumers[group]?.assignmentIsDue(&context)
                 groups.insert(group)
-            case .round(let group):
-                classics[group]?.roundTimedOut(&context)
+            case .phase(let group):
+                classics[group]?.phaseTimedOut(&context)
                 groups.insert(group)
             case .retention:
                 removeExpired()
             }
         }
-        for group in groups.sorted() { settle(group) }
+        for group in groups.sorted() { finishStep(group) }
     }
 
     private mutating func topicsChanged(_ topics: any GroupTopics, _ changed: Set<TopicID>) {
@@ -262,16 +262,16 @@ package struct GroupCoordinator: Sendable {
         if context.breaks(.offsetsInherited) || changed.contains(where: topics.isDeleted) {
             removeOffsetsOfDeletedTopics()
         }
-        var concerned: Set<String> = []
+        var affected: Set<String> = []
         for group in Array(consumers.keys) {
             let isOutdated = consumers[group]?.topicsChanged(changed, topics) == true
-            if isOutdated { concerned.insert(group) }
+            if isOutdated { affected.insert(group) }
         }
         for group in consumers.values.filter({ $0.classicCount > 0 }).map(\.name).sorted() {
-            let keepsMore = consumers[group]?.keepNamedPartitions(&context) == true
-            if keepsMore { concerned.insert(group) }
+            let keepsMore = consumers[group]?.reserveClassicPartitions(&context) == true
+            if keepsMore { affected.insert(group) }
         }
-        beginNewPartitions(of: changed, since: old)
-        for group in concerned.sorted() { settle(group) }
+        initializeNewPartitions(of: changed, since: old)
+        for group in affected.sorted() { finishStep(group) }
     }
 }

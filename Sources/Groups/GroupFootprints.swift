@@ -23,7 +23,7 @@ extension GroupMember {
         bytes += (instance?.footprint ?? 0) + (rack?.footprint ?? 0)
         bytes += subscription.pattern.footprint
         for name in subscription.topics { bytes += name.footprint }
-        for name in ownAssignors { bytes += name.footprint }
+        for name in clientAssignors { bytes += name.footprint }
         for offer in protocols { bytes += 48 + offer.name.footprint + offer.metadata.count }
         return max(Footprint.member, bytes)
     }
@@ -31,7 +31,7 @@ extension GroupMember {
     /// The footprint including the index entries for every partition that a classic member lists.
     var footprintInConsumerGroup: Int {
         guard isClassic else { return footprint }
-        let named = (toldPartitions + partitionsAtJoin).reduce(0) { $0 + $1.numbers.count }
+        let named = (sentPartitions + partitionsAtJoin).reduce(0) { $0 + $1.numbers.count }
         return footprint + named * Footprint.partition
     }
 }
@@ -44,7 +44,7 @@ extension PendingOffsets {
     var footprint: Int { offsets.reduce(256) { $0 + $1.footprint } }
 }
 
-extension GroupHead {
+extension GroupMetadata {
     var footprint: Int {
         let names = classic.map { $0.protocolType.utf8.count + $0.protocolName.utf8.count }
         return (names ?? 0) + knownTopics.count * Footprint.topicID

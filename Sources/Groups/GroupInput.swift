@@ -11,31 +11,33 @@ package struct MemberStream: Hashable, Sendable {
 /// An input of `GroupCoordinator.step`.
 package enum GroupInput: Sendable {
     /// A member joins or reconnects with a stream; all results, including errors, are `MemberEvent`s.
-    case join(MemberHeartbeat, MemberStream, releasesAtOnce: Bool)
+    case join(MemberHeartbeat, MemberStream, revokesImmediately: Bool)
     /// The stream ended; `isGone` means that the member closed it or is known to be dead, not merely unreachable.
     case streamEnded(MemberStream, isGone: Bool)
     /// A KIP-848 heartbeat, or a streaming member's revocation or subscription change; responds with `heartbeat`.
-    case heartbeat(MemberHeartbeat, CallNumber)
+    case heartbeat(MemberHeartbeat, PendingRequestID)
     /// A member's result for an `AssignmentTask`; responds with `done`.
-    case propose(ProposedAssignment, CallNumber)
+    case propose(ProposedAssignment, PendingRequestID)
     /// Removes a member by member id or instance id; responds with `done`.
-    case leave(group: String, member: String?, instance: String?, CallNumber)
+    case leave(group: String, member: String?, instance: String?, PendingRequestID)
 
-    case classicJoin(ClassicJoin, CallNumber)
-    case classicSync(ClassicSync, CallNumber)
+    case classicJoin(ClassicJoin, PendingRequestID)
+    case classicSync(ClassicSync, PendingRequestID)
     /// Responds with `done`.
-    case classicHeartbeat(ClassicMemberID, CallNumber)
+    case classicHeartbeat(ClassicMemberID, PendingRequestID)
 
     /// Responds with `committed`.
-    case commit(OffsetCommitRequest, CallNumber)
+    case commit(OffsetCommitRequest, PendingRequestID)
     /// Offsets that take effect when the producer's transaction `number` commits; responds with `committed`.
-    case commitInTransaction(OffsetCommitRequest, producerID: Int64, number: Int64, CallNumber)
+    case commitInTransaction(
+        OffsetCommitRequest, producerID: Int64, number: Int64, PendingRequestID)
     /// The marker of that transaction; responds with `done`.
-    case endTransaction(group: String, producerID: Int64, number: Int64, commits: Bool, CallNumber)
+    case endTransaction(
+        group: String, producerID: Int64, number: Int64, commits: Bool, PendingRequestID)
     /// Responds with `committed`.
-    case deleteOffsets(group: String, [TopicPartition], CallNumber)
+    case deleteOffsets(group: String, [TopicPartition], PendingRequestID)
     /// Responds with `done`.
-    case deleteGroup(String, CallNumber)
+    case deleteGroup(String, PendingRequestID)
 
     /// Topics were created, changed or deleted.
     case topicsChanged(any GroupTopics, Set<TopicID>)
@@ -63,7 +65,7 @@ package struct MemberHeartbeat: Equatable, Sendable {
     /// Leaves the group permanently.
     package static let leaving: Int32 = -1
     /// Leaves temporarily, to return with the same instance id.
-    package static let leavingForAWhile: Int32 = -2
+    package static let leavingTemporarily: Int32 = -2
 
     package var group: String
     /// May be empty when joining, in which case the coordinator generates an id.
@@ -80,7 +82,7 @@ package struct MemberHeartbeat: Equatable, Sendable {
     /// The preferred assignor; empty for the default.
     package var assignor: String?
     /// The client-side assignors that the member can run.
-    package var ownAssignors: [String]?
+    package var clientAssignors: [String]?
     /// All partitions that the member owns.
     package var owned: [TopicPartition]?
 
@@ -98,17 +100,17 @@ package struct ProposedAssignment: Equatable, Sendable {
     package var memberEpoch: Int32
     /// As in the `AssignmentTask`.
     package var groupEpoch: Int32
-    package var shares: [String: [TopicPartition]]
+    package var assignments: [String: [TopicPartition]]
 
     package init(
         group: String, member: String, memberEpoch: Int32, groupEpoch: Int32,
-        shares: [String: [TopicPartition]]
+        assignments: [String: [TopicPartition]]
     ) {
         self.group = group
         self.member = member
         self.memberEpoch = memberEpoch
         self.groupEpoch = groupEpoch
-        self.shares = shares
+        self.assignments = assignments
     }
 }
 

@@ -26,7 +26,7 @@ package struct GroupMember: Equatable, Sendable {
     package var subscription = Subscription()
     /// The preferred assignor; empty for the default.
     package var assignor = ""
-    package var ownAssignors: [String] = []
+    package var clientAssignors: [String] = []
 
     /// The member epoch, bumped whenever the member is assigned partitions.
     ///
@@ -42,7 +42,7 @@ package struct GroupMember: Equatable, Sendable {
     /// The member's target assignment.
     package var target: Set<TopicPartition> = []
     /// Whether this static member's process is gone, so that the next one with its instance id may replace it.
-    package var isAway = false
+    package var isTemporarilyAbsent = false
 
     /// The protocols that a classic member supports; empty for other members.
     package var protocols: [ClassicProtocol] = []
@@ -58,11 +58,11 @@ package struct GroupMember: Equatable, Sendable {
     ///
     /// At least the session timeout: an unreachable member misses the revocation and stops only when its session
     /// expires.
-    var timeToGiveUp: Duration { max(rebalanceTimeout, sessionTimeout) }
+    var revocationTimeout: Duration { max(rebalanceTimeout, sessionTimeout) }
 
     var isClassic: Bool { !protocols.isEmpty }
     /// Whether the member owns exactly its target assignment.
-    var isSettled: Bool { revoking.isEmpty && assigned == target }
+    var isReconciled: Bool { revoking.isEmpty && assigned == target }
 
     func has(_ partition: TopicPartition) -> Bool {
         assigned.contains(partition) || revoking.contains(partition)
@@ -70,7 +70,7 @@ package struct GroupMember: Equatable, Sendable {
 }
 
 /// The persistent group-level state.
-package struct GroupHead: Equatable, Sendable {
+package struct GroupMetadata: Equatable, Sendable {
     /// The state specific to the classic protocol.
     package struct Classic: Equatable, Sendable {
         /// `consumer` for all consumers.

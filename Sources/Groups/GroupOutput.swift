@@ -6,7 +6,7 @@ package struct GroupOutput: Sendable {
     /// To be appended to the log as one batch, before those of later steps.
     package var records: [GroupRecord] = []
     /// To be sent once `records` and all earlier records are committed.
-    package var answers: [(call: CallNumber, result: Result<GroupAnswer, Failure>)] = []
+    package var responses: [(call: PendingRequestID, result: Result<GroupResponse, Failure>)] = []
     /// Events for members with a stream, to be sent in order under the same condition.
     package var events: [(stream: MemberStream, event: MemberEvent)] = []
 
@@ -14,18 +14,18 @@ package struct GroupOutput: Sendable {
 }
 
 /// The response to a successful request.
-package enum GroupAnswer: Equatable, Sendable {
-    case heartbeat(HeartbeatAnswer)
+package enum GroupResponse: Equatable, Sendable {
+    case heartbeat(MemberHeartbeatResponse)
     /// The id with which a new classic member must rejoin (`MEMBER_ID_REQUIRED`).
     case classicMemberID(String)
-    case classicJoined(ClassicJoined)
-    case classicSynced(ClassicSynced)
+    case classicJoined(ClassicJoinResponse)
+    case classicSynced(ClassicSyncResponse)
     /// The error, if any, for each partition in request order.
     case committed([Failure?])
     case done
 }
 
-package struct HeartbeatAnswer: Equatable, Sendable {
+package struct MemberHeartbeatResponse: Equatable, Sendable {
     package var member: String
     package var epoch: Int32
     package var heartbeatInterval: Duration
@@ -118,7 +118,7 @@ package struct AssignmentTask: Equatable, Sendable {
 }
 
 /// A JoinGroup response.
-package struct ClassicJoined: Equatable, Sendable {
+package struct ClassicJoinResponse: Equatable, Sendable {
     package struct Member: Equatable, Sendable {
         package var id: String
         package var instance: String?
@@ -156,7 +156,7 @@ package struct ClassicJoined: Equatable, Sendable {
 }
 
 /// A SyncGroup response.
-package struct ClassicSynced: Equatable, Sendable {
+package struct ClassicSyncResponse: Equatable, Sendable {
     package var protocolType: String
     package var protocolName: String
     package var assignment: [UInt8]

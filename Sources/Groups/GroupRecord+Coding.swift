@@ -86,7 +86,7 @@ extension GroupRecord {
         case KeyKind.group:
             let group = try key.readString()
             if let value = encoded.value {
-                record = .group(group, try GroupHead(try WireGroupValue(storedBytes: value)))
+                record = .group(group, try GroupMetadata(try WireGroupValue(storedBytes: value)))
             } else {
                 record = .groupRemoved(group)
             }
@@ -151,7 +151,7 @@ extension CommittedOffset {
 extension PendingOffsets {
     fileprivate var wire: WirePendingOffsetsValue {
         var wire = WirePendingOffsetsValue()
-        wire.number = number
+        wire.transactionNumber = number
         wire.offsets = offsets.map { committed in
             .with {
                 $0.topicID = Data(committed.partition.topic.bytes)
@@ -178,11 +178,11 @@ extension PendingOffsets {
                 leaderEpoch: stored.leaderEpoch < 0 ? nil : LeaderEpoch(stored.leaderEpoch),
                 metadata: stored.metadata, committedAt: stored.sentAt)
         }
-        self.init(number: wire.number, offsets: offsets)
+        self.init(number: wire.transactionNumber, offsets: offsets)
     }
 }
 
-extension GroupHead {
+extension GroupMetadata {
     fileprivate var wire: WireGroupValue {
         var wire = WireGroupValue()
         wire.epoch = epoch
@@ -236,13 +236,13 @@ extension GroupMember {
         wire.topics = subscription.topics
         wire.topicPattern = subscription.pattern
         wire.assignor = assignor
-        wire.ownAssignors = ownAssignors
+        wire.clientAssignors = clientAssignors
         wire.memberEpoch = epoch
         wire.previousMemberEpoch = knownEpoch
         wire.assigned = stored(assigned)
         wire.revoking = stored(revoking)
         wire.target = stored(target)
-        wire.isAway = isAway
+        wire.isTemporarilyAbsent = isTemporarilyAbsent
         if isClassic {
             wire.classic.assignment = Data(classicAssignment)
             wire.classic.protocols = protocols.map { known in
@@ -267,13 +267,13 @@ extension GroupMember {
         rack = wire.rack.isEmpty ? nil : wire.rack
         subscription = Subscription(topics: wire.topics, pattern: wire.topicPattern)
         assignor = wire.assignor
-        ownAssignors = wire.ownAssignors
+        clientAssignors = wire.clientAssignors
         epoch = wire.memberEpoch
         knownEpoch = min(wire.previousMemberEpoch, wire.memberEpoch)
         assigned = try partitions(wire.assigned)
         revoking = try partitions(wire.revoking)
         target = try partitions(wire.target)
-        isAway = wire.isAway
+        isTemporarilyAbsent = wire.isTemporarilyAbsent
         protocols = wire.classic.protocols.map {
             ClassicProtocol(name: $0.name, metadata: Array($0.metadata))
         }

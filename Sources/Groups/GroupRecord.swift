@@ -32,7 +32,7 @@ package enum GroupRecord: Equatable, Sendable {
     case offsetRemoved(group: String, topicName: String, partition: Int32)
     /// `nil` once the transaction has ended.
     case pending(group: String, producerID: Int64, PendingOffsets?)
-    case group(String, GroupHead)
+    case group(String, GroupMetadata)
     case groupRemoved(String)
     case member(group: String, id: String, GroupMember)
     case memberRemoved(group: String, id: String)

@@ -28,10 +28,10 @@ struct StepContext: Sendable {
 
     /// Appends the records for a group's changes to the output.
     mutating func write(
-        _ group: String, _ head: GroupHead?, _ members: [String: GroupMember],
+        _ group: String, _ metadata: GroupMetadata?, _ members: [String: GroupMember],
         changed: Set<String>
     ) {
-        if let head { output.records.append(.group(group, head)) }
+        if let metadata { output.records.append(.group(group, metadata)) }
         for id in changed.sorted() {
             output.records.append(
                 members[id].map { .member(group: group, id: id, $0) }
@@ -83,7 +83,7 @@ enum GroupDeadline: Hashable, Sendable {
     /// The deadline handled by `assignmentIsDue`.
     case assignment(group: String)
     /// The end of a classic group's current phase.
-    case round(group: String)
+    case phase(group: String)
     /// The next check for expired offsets.
     case retention
 }

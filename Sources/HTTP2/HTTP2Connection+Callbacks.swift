@@ -53,7 +53,7 @@ extension HTTP2Connection {
             guard let stream = SessionCallbacks.stream(session, header.stream_id) else { return }
             receivedEndIfFlagged(header, stream)
         case NGHTTP2_RST_STREAM:
-            SessionCallbacks.stream(session, header.stream_id)?.isLeftByPeer = true
+            SessionCallbacks.stream(session, header.stream_id)?.isClosedByPeer = true
         case NGHTTP2_SETTINGS where header.flags & flags(NGHTTP2_FLAG_ACK) == 0:
             hasPeerSettings = true
             delegate?.connectionCapacityChanged(self)
@@ -66,7 +66,7 @@ extension HTTP2Connection {
                 if data.elementsEqual(Self.shutdownPing) {
                     sendFinalGoAway()
                 } else {
-                    receivedPingAnswer(data)
+                    receivedPingAck(data)
                 }
             }
         default:
@@ -93,8 +93,8 @@ extension HTTP2Connection {
             SessionCallbacks.stream(session, header.stream_id)?.isRequestSent = true
         case .server:
             switch header.type {
-            case FrameHeader.Kind.headers, FrameHeader.Kind.data: judge.sent()
-            case FrameHeader.Kind.resetStream: judge.sentReset(of: header.stream_id)
+            case FrameHeader.Kind.headers, FrameHeader.Kind.data: validator.sent()
+            case FrameHeader.Kind.resetStream: validator.sentReset(of: header.stream_id)
             default: break
             }
             guard header.flags & flags(NGHTTP2_FLAG_END_STREAM) != 0,
@@ -114,7 +114,7 @@ extension HTTP2Connection {
 
     /// Records that nghttp2 will reset the stream of an invalid frame, which it may never have opened.
     func receivedInvalidFrame(_ frame: UnsafePointer<nghttp2_frame>) {
-        if role == .server { judge.sentReset(of: frame.pointee.hd.stream_id) }
+        if role == .server { validator.sentReset(of: frame.pointee.hd.stream_id) }
     }
 
     func couldNotSendFrame(_ frame: UnsafePointer<nghttp2_frame>) {

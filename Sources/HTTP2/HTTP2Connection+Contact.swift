@@ -20,7 +20,7 @@ extension HTTP2Connection {
     }
 
     /// Since when the peer has been silent with a PING outstanding; `nil` if none is outstanding.
-    package var silentSince: NIODeadline? { awaitedContactPing.map { max($0, lastHeard) } }
+    package var silentSince: NIODeadline? { awaitedContactPing.map { max($0, lastReceiveTime) } }
 
     /// Sends a PING that carries its send time, so that no list of outstanding PINGs is needed.
     private func sendContactPing() {
@@ -38,7 +38,7 @@ extension HTTP2Connection {
     }
 
     /// Handles a PING acknowledgement with this 8-byte payload.
-    func receivedPingAnswer(_ data: UnsafeRawBufferPointer) {
+    func receivedPingAck(_ data: UnsafeRawBufferPointer) {
         let sentAt = UInt64(bigEndian: data.loadUnaligned(as: UInt64.self))
         // Other PINGs carry text, and a peer may send unsolicited acknowledgements.
         guard let firstContactPing,

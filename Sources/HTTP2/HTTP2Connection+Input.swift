@@ -34,15 +34,15 @@ extension HTTP2Connection {
 
     private func receive(_ buffer: ByteBuffer) {
         guard session != nil else { return }
-        lastHeard = eventLoop.now
-        inquiry = .none
-        let taken = inside {
+        lastReceiveTime = eventLoop.now
+        keepAliveState = .none
+        let taken = withCallbacks {
             buffer.withUnsafeReadableBytes { bytes in
-                role == .server ? handleJudged(bytes) : handle(bytes) ? bytes.count : -1
+                role == .server ? validateAndHandle(bytes) : handle(bytes) ? bytes.count : -1
             }
         }
         if taken < 0 {
-            close(.protocolViolation(lastComplaint ?? "a protocol error"))
+            close(.protocolViolation(lastProtocolError ?? "a protocol error"))
         } else if taken < buffer.readableBytes, !isEnded, case .flowing = input {
             var rest = buffer
             rest.moveReaderIndex(forwardBy: taken)
@@ -68,8 +68,8 @@ extension HTTP2Connection {
         let taken = nghttp2_session_mem_recv(
             session, bytes.bindMemory(to: UInt8.self).baseAddress, bytes.count)
         guard taken < 0 else { return true }
-        if lastComplaint == nil {
-            lastComplaint = String(cString: nghttp2_strerror(Int32(clamping: taken)))
+        if lastProtocolError == nil {
+            lastProtocolError = String(cString: nghttp2_strerror(Int32(clamping: taken)))
         }
         return false
     }
@@ -77,7 +77,7 @@ extension HTTP2Connection {
     /// Validates and handles a client's frames, up to `framesPerTurn`.
     ///
     /// - Returns: the number of bytes consumed; -1 after a fatal error.
-    private func handleJudged(_ bytes: UnsafeRawBufferPointer) -> Int {
+    private func validateAndHandle(_ bytes: UnsafeRawBufferPointer) -> Int {
         var handled = 0
         var index = 0
         // A stream opened by frames that nghttp2 has yet to see, and not closed since, needs no lookup.
@@ -94,14 +94,14 @@ extension HTTP2Connection {
         }
         var frameCount = 0
         while let frame = scanner.next(bytes, &index) {
-            var verdict = judge.judge(frame) { eventLoop.now.sinceStart }
-            switch (frame.type, verdict) {
+            var decision = validator.validate(frame) { eventLoop.now.sinceStart }
+            switch (frame.type, decision) {
             case (FrameHeader.Kind.data, .handleIfOpen) where frame.streamID == newStream:
                 break
             case (_, .handleIfOpen) where !isDraining:
                 handle(upTo: index - FrameHeader.size)
                 if isIntact, isClosed(frame.streamID) {
-                    verdict = judge.judgeClosed(frame.streamID)
+                    decision = validator.validateClosed(frame.streamID)
                 }
             case (FrameHeader.Kind.headers, .handle):
                 newStream = frame.streamID
@@ -110,7 +110,7 @@ extension HTTP2Connection {
             default:
                 break
             }
-            if case .refuse(let code, let reason) = verdict {
+            if case .refuse(let code, let reason) = decision {
                 handle(upTo: index - FrameHeader.size)
                 refuse(code, reason)
             }
@@ -134,7 +134,7 @@ extension HTTP2Connection {
     private func refuse(_ code: HTTP2ErrorCode, _ reason: String) {
         guard let session, !isRefused else { return }
         input = .refused
-        lastComplaint = reason
+        lastProtocolError = reason
         nghttp2_session_terminate_session(session, code.rawValue)
         setNeedsDrain()
         // A peer that doesn't read never gets the GOAWAY.

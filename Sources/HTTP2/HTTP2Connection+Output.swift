@@ -31,7 +31,7 @@ extension HTTP2Connection {
     /// Writes nghttp2's pending frames while the channel is writable.
     func drain() {
         guard let session, let context, depth == 0 else { return }
-        inside {
+        withCallbacks {
             var written = 0
             repeat {
                 let before = written
@@ -125,7 +125,7 @@ extension HTTP2Connection {
     /// Closing first with unread input would send a TCP reset, which can overtake data sent earlier.
     private func linger() {
         guard let context else { return }
-        finish(isDraining ? .local : .protocolViolation(lastComplaint ?? "a protocol error"))
+        finish(isDraining ? .local : .protocolViolation(lastProtocolError ?? "a protocol error"))
         let channel = context.channel
         let eventLoop = eventLoop
         // The FIN follows all pending data, which a slow peer may take long to read.

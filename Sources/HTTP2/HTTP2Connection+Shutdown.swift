@@ -4,10 +4,10 @@ import NIOCore
 /// Keepalive timeouts and graceful shutdown.
 extension HTTP2Connection {
     /// The progress of the keepalive check since the last input from the peer.
-    enum Inquiry {
+    enum KeepAliveState {
         case none
         /// A PING was sent.
-        case asked
+        case pingSent
         /// The PING has timed out.
         case overdue
     }
@@ -17,46 +17,46 @@ extension HTTP2Connection {
     private static let keepAlivePing: [UInt8] = Array("anybody?".utf8)
 
     /// The idle time before a keepalive PING, and the timeout for its acknowledgement.
-    private var patience: (silence: Duration, ack: Duration) {
+    private var timeouts: (silence: Duration, ack: Duration) {
         if let silenceLimit { return (silenceLimit / 3, silenceLimit - silenceLimit / 3) }
         return (settings.keepAliveInterval, settings.keepAliveTimeout)
     }
 
     /// Restarts the keepalive check with the current limits.
-    func checkContactAnew() {
-        inquiry = .none
-        checkContact()
+    func restartKeepAlive() {
+        keepAliveState = .none
+        checkKeepAlive()
     }
 
-    private func checkContact() {
+    private func checkKeepAlive() {
         guard let session else { return }
-        let patience = patience
-        switch inquiry {
+        let timeouts = timeouts
+        switch keepAliveState {
         case .none:
-            let silence = Duration.nanoseconds((eventLoop.now - lastHeard).nanoseconds)
-            guard silence >= patience.silence else {
-                return scheduleContactCheck(after: patience.silence - silence)
+            let silence = Duration.nanoseconds((eventLoop.now - lastReceiveTime).nanoseconds)
+            guard silence >= timeouts.silence else {
+                return scheduleKeepAliveCheck(after: timeouts.silence - silence)
             }
-            inquiry = .asked
+            keepAliveState = .pingSent
             nghttp2_submit_ping(session, flags(NGHTTP2_FLAG_NONE), Self.keepAlivePing)
             setNeedsDrain()
-            scheduleContactCheck(after: patience.ack)
-        case .asked:
+            scheduleKeepAliveCheck(after: timeouts.ack)
+        case .pingSent:
             // If this process was paused, the acknowledgement may be waiting in the socket: allow one more read.
-            inquiry = .overdue
-            scheduleContactCheck(after: patience.ack / 16)
+            keepAliveState = .overdue
+            scheduleKeepAliveCheck(after: timeouts.ack / 16)
         case .overdue:
             close(.keepAliveTimeout)
         }
     }
 
-    private func scheduleContactCheck(after duration: Duration) {
-        contactCheck?.cancel()
-        contactCheckTime = eventLoop.now + TimeAmount(duration)
-        contactCheck = eventLoop.scheduleTask(deadline: contactCheckTime) {
-            guard self.eventLoop.now >= self.contactCheckTime else { return }
+    private func scheduleKeepAliveCheck(after duration: Duration) {
+        keepAliveCheck?.cancel()
+        keepAliveCheckTime = eventLoop.now + TimeAmount(duration)
+        keepAliveCheck = eventLoop.scheduleTask(deadline: keepAliveCheckTime) {
+            guard self.eventLoop.now >= self.keepAliveCheckTime else { return }
             self.releaseMemoryIfIdle()
-            self.checkContact()
+            self.checkKeepAlive()
         }
     }
 

@@ -11,13 +11,13 @@ extension HTTP2Connection {
     func remove(_ stream: HTTP2Stream, _ end: HTTP2StreamEnd) {
         guard !stream.isClosed else { return }
         stream.isClosed = true
-        forget(stream)
+        detach(stream)
         let last = streams.removeLast()
         if last !== stream {
             streams[stream.index] = last
             last.index = stream.index
         }
-        stream.pieces = []
+        stream.chunks = []
         stream.queuedBytes = 0
         let streamDelegate = stream.delegate
         stream.delegate = nil
@@ -27,7 +27,7 @@ extension HTTP2Connection {
     }
 
     /// The highest stream id that the client has opened (servers only).
-    package var newestStreamID: Int32 { judge.lastStreamID }
+    package var newestStreamID: Int32 { validator.lastStreamID }
 
     /// The peer's limit on concurrent streams.
     package var maxOpenStreams: Int {

@@ -51,7 +51,7 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
         case server
     }
 
-    private enum Life {
+    private enum Lifecycle {
         /// The channel is not active yet.
         case waiting
         case running(OpaquePointer)
@@ -76,13 +76,13 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
     package let eventLoop: any EventLoop
     package var delegate: (any HTTP2ConnectionDelegate)?
 
-    private var life = Life.waiting
+    private var lifecycle = Lifecycle.waiting
     var intake = Intake.open
     private(set) var context: ChannelHandlerContext?
     /// How many calls into nghttp2 that may call back are on the stack.
     private(set) var depth = 0
     /// The most recent protocol error.
-    var lastComplaint: String?
+    var lastProtocolError: String?
     /// Whether the peer's SETTINGS have arrived, which proves that it uses HTTP/2.
     package internal(set) var hasPeerSettings = false
 
@@ -100,7 +100,7 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
     let headerBlock: HeaderBlock
     var isInHeaderBlock = false
     /// Validates a client's frames before nghttp2 handles them.
-    var judge: FrameJudge
+    var validator: FrameValidator
     var scanner: FrameScanner
 
     // Output.
@@ -112,14 +112,14 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
     var reportedOverhead = 0
 
     // Keepalive.
-    var lastHeard: NIODeadline
-    var inquiry = Inquiry.none
-    var contactCheck: Scheduled<Void>?
+    var lastReceiveTime: NIODeadline
+    var keepAliveState = KeepAliveState.none
+    var keepAliveCheck: Scheduled<Void>?
     /// When `keepAliveCheck` is due; a task that is cancelled in the iteration in which it is due still runs.
-    var contactCheckTime = NIODeadline.distantFuture
+    var keepAliveCheckTime = NIODeadline.distantFuture
     /// The silence after which the connection is closed, overriding the keepalive settings.
     package var silenceLimit: Duration? {
-        didSet { if silenceLimit != oldValue { checkContactAnew() } }
+        didSet { if silenceLimit != oldValue { restartKeepAlive() } }
     }
     var newestStreamAtCheck: Int32 = 0
     var contactPings: RepeatedTask?
@@ -140,12 +140,12 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
         self.role = role
         self.settings = settings
         headerBlock = HeaderBlock(limit: settings.maxHeaderListBytes)
-        judge = FrameJudge(
+        validator = FrameValidator(
             maxHeaderListBytes: settings.maxHeaderListBytes, now: eventLoop.now.sinceStart)
         scanner = FrameScanner(preface: Self.clientPreface.count)
         self.eventLoop = eventLoop
         self.delegate = delegate
-        lastHeard = eventLoop.now
+        lastReceiveTime = eventLoop.now
     }
 
     deinit {
@@ -215,11 +215,11 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
 
     /// The session, while the connection runs.
     var session: OpaquePointer? {
-        if case .running(let session) = life { session } else { nil }
+        if case .running(let session) = lifecycle { session } else { nil }
     }
 
     package var isEnded: Bool {
-        switch life {
+        switch lifecycle {
         case .waiting, .running: false
         case .ending, .ended: true
         }
@@ -229,14 +229,14 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
     package var isDraining: Bool { intake != .open || isEnded }
 
     private func start() {
-        guard case .waiting = life else { return }
+        guard case .waiting = lifecycle else { return }
         guard let session = makeSession() else {
             close(.protocolViolation("no memory for an HTTP/2 session"))
             return
         }
-        life = .running(session)
-        lastHeard = eventLoop.now
-        checkContactAnew()
+        lifecycle = .running(session)
+        lastReceiveTime = eventLoop.now
+        restartKeepAlive()
         setNeedsDrain()
         delegate?.connectionStarted(self)
     }
@@ -252,18 +252,18 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
 
     /// Closes all streams and notifies the delegate, once.
     func finish(_ end: HTTP2ConnectionEnd) {
-        switch life {
-        case .waiting: life = .ended
-        case .running(let session): life = .ending(session)
+        switch lifecycle {
+        case .waiting: lifecycle = .ended
+        case .running(let session): lifecycle = .ending(session)
         case .ending, .ended: return
         }
-        contactCheck?.cancel()
-        contactCheck = nil
+        keepAliveCheck?.cancel()
+        keepAliveCheck = nil
         contactPings?.cancel()
         contactPings = nil
-        let isLeftByPeer = if case .peer = end { true } else { false }
+        let isClosedByPeer = if case .peer = end { true } else { false }
         while let stream = streams.last {
-            stream.isLeftByPeer = isLeftByPeer
+            stream.isClosedByPeer = isClosedByPeer
             remove(stream, .connectionLost)
         }
         writableStreams = []
@@ -275,18 +275,18 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     private func freeSession() {
-        switch life {
+        switch lifecycle {
         case .waiting, .ended: break
         case .running(let session), .ending(let session):
-            life = .ended
+            lifecycle = .ended
             nghttp2_session_del(session)
         }
     }
 
     /// Clears nghttp2's pointer to a stream, since nghttp2 may keep its own stream state longer, even after the
     /// connection ends.
-    func forget(_ stream: HTTP2Stream) {
-        switch life {
+    func detach(_ stream: HTTP2Stream) {
+        switch lifecycle {
         case .waiting, .ended: break
         case .running(let session), .ending(let session):
             nghttp2_session_set_stream_user_data(session, stream.id, nil)
@@ -294,7 +294,7 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     /// Runs `body`, from which nghttp2 may call back, then performs the work that the callbacks deferred.
-    func inside<Result>(_ body: () -> Result) -> Result {
+    func withCallbacks<Result>(_ body: () -> Result) -> Result {
         depth += 1
         // A callback may drop the last reference to this connection.
         let result = withExtendedLifetime(self) { body() }

@@ -49,7 +49,7 @@ package protocol HTTP2StreamDelegate: AnyObject {
 /// `@unchecked Sendable`: lives on its connection's event loop and is used only there.
 package final class HTTP2Stream: @unchecked Sendable {
     /// A queued buffer, with an inline prefix of up to 8 bytes that needs no allocation.
-    struct Piece {
+    struct Chunk {
         var head: UInt64 = 0
         var headCount = 0
         var body: ByteBuffer
@@ -73,14 +73,14 @@ package final class HTTP2Stream: @unchecked Sendable {
     /// The peer sent its last byte.
     package internal(set) var isRemoteEnded = false
     /// The peer has reset the stream, or closed the connection that carried it.
-    package internal(set) var isLeftByPeer = false
+    package internal(set) var isClosedByPeer = false
     /// A client's request has left for the peer, at least in part.
     package internal(set) var isRequestSent = false
 
     /// The stream's position in its connection's list.
     var index = 0
-    var pieces: [Piece] = []
-    var firstPiece = 0
+    var chunks: [Chunk] = []
+    var firstChunk = 0
     package internal(set) var queuedBytes = 0
     var isEnding = false
     var trailers: HTTP2Headers?
@@ -121,18 +121,18 @@ package final class HTTP2Stream: @unchecked Sendable {
     ) {
         guard let connection, !isEnding else { return }
         let before = queuedBytes
-        var head = Piece(head: head, headCount: headCount, body: ByteBuffer())
+        var head = Chunk(head: head, headCount: headCount, body: ByteBuffer())
         for buffer in buffers where buffer.readableBytes > 0 {
             head.body = buffer
             queuedBytes += head.count
-            pieces.append(head)
-            head = Piece(body: ByteBuffer())
+            chunks.append(head)
+            head = Chunk(body: ByteBuffer())
         }
         if head.headCount > 0 {
             queuedBytes += head.count
-            pieces.append(head)
+            chunks.append(head)
         }
-        if let owner, queuedBytes > before { pieces[pieces.count - 1].owner = owner }
+        if let owner, queuedBytes > before { chunks[chunks.count - 1].owner = owner }
         if queuedBytes >= connection.settings.maxQueuedBytes { isWaitingForWritable = true }
         resume()
     }
@@ -184,30 +184,30 @@ package final class HTTP2Stream: @unchecked Sendable {
     func dequeue(_ count: Int, _ take: (UInt64, Int, ByteBuffer?) -> Void) {
         var rest = count
         queuedBytes -= count
-        while rest > 0, firstPiece < pieces.count {
-            let headCount = min(pieces[firstPiece].headCount, rest)
-            let head = pieces[firstPiece].head
+        while rest > 0, firstChunk < chunks.count {
+            let headCount = min(chunks[firstChunk].headCount, rest)
+            let head = chunks[firstChunk].head
             if headCount > 0 {
-                pieces[firstPiece].head = headCount == 8 ? 0 : head >> UInt64(8 * headCount)
-                pieces[firstPiece].headCount -= headCount
+                chunks[firstChunk].head = headCount == 8 ? 0 : head >> UInt64(8 * headCount)
+                chunks[firstChunk].headCount -= headCount
                 rest -= headCount
             }
-            let bodyCount = min(pieces[firstPiece].body.readableBytes, rest)
-            let body = bodyCount > 0 ? pieces[firstPiece].body.readSlice(length: bodyCount) : nil
+            let bodyCount = min(chunks[firstChunk].body.readableBytes, rest)
+            let body = bodyCount > 0 ? chunks[firstChunk].body.readSlice(length: bodyCount) : nil
             rest -= bodyCount
             take(head, headCount, body)
-            if pieces[firstPiece].count == 0 {
-                pieces[firstPiece].body = ByteBuffer()
-                pieces[firstPiece].owner = nil
-                firstPiece += 1
+            if chunks[firstChunk].count == 0 {
+                chunks[firstChunk].body = ByteBuffer()
+                chunks[firstChunk].owner = nil
+                firstChunk += 1
             }
         }
-        if firstPiece == pieces.count {
-            pieces.removeAll(keepingCapacity: true)
-            firstPiece = 0
-        } else if firstPiece >= 64 {
-            pieces.removeFirst(firstPiece)
-            firstPiece = 0
+        if firstChunk == chunks.count {
+            chunks.removeAll(keepingCapacity: true)
+            firstChunk = 0
+        } else if firstChunk >= 64 {
+            chunks.removeFirst(firstChunk)
+            firstChunk = 0
         }
     }
 }

@@ -110,7 +110,7 @@ enum SessionCallbacks {
         nghttp2_session_callbacks_set_error_callback2(table) { _, _, text, count, owner in
             guard let text else { return 0 }
             let bytes = UnsafeRawBufferPointer(start: text, count: count)
-            withConnection(owner) { $0.lastComplaint = String(decoding: bytes, as: UTF8.self) }
+            withConnection(owner) { $0.lastProtocolError = String(decoding: bytes, as: UTF8.self) }
             return 0
         }
         return table

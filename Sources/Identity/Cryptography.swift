@@ -27,7 +27,7 @@ package enum Digest: Sendable {
     }
 
     /// Derives a key with PBKDF2 (RFC 8018), which deliberately takes a millisecond or more.
-    func stretch(_ password: String, salt: [UInt8], iterations: Int) -> [UInt8] {
+    func pbkdf2(_ password: String, salt: [UInt8], iterations: Int) -> [UInt8] {
         output {
             PKCS5_PBKDF2_HMAC(
                 password, Int32(password.utf8.count), salt, Int32(salt.count),
@@ -69,7 +69,7 @@ extension [UInt8] {
     }
 
     /// Compares in constant time.
-    package func equalsSecret(_ other: [UInt8]) -> Bool {
+    package func constantTimeEquals(_ other: [UInt8]) -> Bool {
         count == other.count && CRYPTO_memcmp(self, other, count) == 0
     }
 

@@ -37,8 +37,8 @@ package struct ScramChallenge: Sendable {
             .replacing("=3D".utf8, with: "=".utf8)
         user = String(decoding: unescaped, as: UTF8.self)
         // Computed for known users too, so that the response takes the same time.
-        let madeUp = ScramCredential.madeUp(for: user, mechanism, in: image, saltKey: saltKey)
-        credential = image.credentials[user]?[mechanism] ?? madeUp
+        let decoy = ScramCredential.decoy(for: user, mechanism, in: image, saltKey: saltKey)
+        credential = image.credentials[user]?[mechanism] ?? decoy
         header = "\(fields[0]),\(fields[1]),"
         firstMessage = fields[2...].joined(separator: ",")
         self.clientNonce = clientNonce
@@ -47,7 +47,7 @@ package struct ScramChallenge: Sendable {
     }
 
     /// Returns the server-final message; `nil` if the client-final message does not prove the password.
-    package func answer(to text: String) -> String? {
+    package func respond(to text: String) -> String? {
         let fields = text.fields(separatedBy: ",")
         guard fields.count >= 3, fields[0].hasSameBytes(as: "c=" + Array(header.utf8).base64),
             // librdkafka before 2.6.1 sends the client nonce twice.
@@ -55,11 +55,13 @@ package struct ScramChallenge: Sendable {
             let last = fields.last, last.hasPrefix("p="),
             let proof = [UInt8](base64: last.dropFirst(2)), proof.count == mechanism.hashBytes
         else { return nil }
-        let dialogue = "\(firstMessage),\(message),\(fields.dropLast().joined(separator: ","))"
+        let authMessage = "\(firstMessage),\(message),\(fields.dropLast().joined(separator: ","))"
         let digest = mechanism.digest
-        let clientKey = zip(proof, digest.hmac(dialogue, key: credential.storedKey)).map { $0 ^ $1 }
-        guard digest.hash(clientKey).equalsSecret(credential.storedKey) else { return nil }
-        return "v=" + digest.hmac(dialogue, key: credential.serverKey).base64
+        let clientKey = zip(proof, digest.hmac(authMessage, key: credential.storedKey)).map {
+            $0 ^ $1
+        }
+        guard digest.hash(clientKey).constantTimeEquals(credential.storedKey) else { return nil }
+        return "v=" + digest.hmac(authMessage, key: credential.serverKey).base64
     }
 }
 
@@ -79,7 +81,7 @@ extension ScramCredential {
         let salt = salt ?? .random(count: Self.saltBytes)
         self.init(
             mechanism,
-            saltedPassword: mechanism.digest.stretch(password, salt: salt, iterations: iterations),
+            saltedPassword: mechanism.digest.pbkdf2(password, salt: salt, iterations: iterations),
             salt: salt, iterations: iterations)
     }
 
@@ -96,7 +98,7 @@ extension ScramCredential {
     /// Derives a key for `decoy` from the cluster secret; slow, because an attacker can test guesses against a decoy's
     /// salt.
     package static func saltKey(fromSecret secret: String) -> [UInt8] {
-        Digest.sha256.stretch(secret, salt: Array("millrace salt key".utf8), iterations: 100_000)
+        Digest.sha256.pbkdf2(secret, salt: Array("millrace salt key".utf8), iterations: 100_000)
     }
 
     /// Returns a credential that no password matches, with the shape of a real one in `image`.
@@ -104,7 +106,7 @@ extension ScramCredential {
     /// Its salt and iteration count are the same on all nodes and after a restart, and can't be computed without the
     /// key.
     /// - Parameter saltKey: a secret of all nodes, which is used while the image has none.
-    package static func madeUp(
+    package static func decoy(
         for user: String, _ mechanism: ScramMechanism, in image: AccessImage, saltKey: [UInt8]
     ) -> ScramCredential {
         let digest = mechanism.digest
@@ -132,9 +134,9 @@ extension ScramCredential {
     }
 
     /// Verifies a password, which takes a millisecond or more.
-    package func fits(_ password: String, _ mechanism: ScramMechanism) -> Bool {
+    package func matches(_ password: String, _ mechanism: ScramMechanism) -> Bool {
         ScramCredential(mechanism, password: password, salt: salt, iterations: iterations)
-            .storedKey.equalsSecret(storedKey)
+            .storedKey.constantTimeEquals(storedKey)
     }
 
     /// Returns a fast hash by which this process can recognize a password that it has already verified.

@@ -2,13 +2,13 @@ package import Essentials
 
 /// A cache of validated tokens, so that a signature is verified once and not for every request.
 package struct VerifiedTokens: Sendable {
-    package enum Finding: Equatable, Sendable {
+    package enum Lookup: Equatable, Sendable {
         /// `end` is in milliseconds since 1970.
-        case good(user: Principal, end: Int64)
+        case valid(user: Principal, end: Int64)
         /// The same header and claims were valid with another signature.
         ///
         /// One signature has many encodings, each of which must be verified.
-        case signedOtherwise
+        case differentSignature
         case unknown
     }
 
@@ -29,13 +29,13 @@ package struct VerifiedTokens: Sendable {
     package init() {}
 
     /// - Parameter now: milliseconds since 1970.
-    package func find(_ token: String, keys: SigningKeys, now: Int64) -> Finding {
+    package func find(_ token: String, keys: SigningKeys, now: Int64) -> Lookup {
         guard keys == self.keys, let entry = entries[Self.signedHash(of: token)], now < entry.end
         else { return .unknown }
-        guard entry.hash.equalsSecret(Digest.sha256.hash(Array(token.utf8))) else {
-            return .signedOtherwise
+        guard entry.hash.constantTimeEquals(Digest.sha256.hash(Array(token.utf8))) else {
+            return .differentSignature
         }
-        return .good(user: entry.user, end: entry.end)
+        return .valid(user: entry.user, end: entry.end)
     }
 
     /// Caches a token that has passed `TokenValidator.check` with these keys.

@@ -36,7 +36,7 @@ struct KafkaAPITable: Sendable {
         add(Kafka.DescribeGroups.self, 0...6, KafkaGroups.describeGroups)
         add(Kafka.ListGroups.self, 0...5, KafkaGroups.listGroups)
         // librdkafka uses version 1 only if version 0 is advertised, too.
-        add(Kafka.SaslHandshake.self, 0...1, KafkaSignIn.Handler.handshake)
+        add(Kafka.SaslHandshake.self, 0...1, KafkaAuthentication.Handler.handshake)
         add(Kafka.ApiVersions.self, 0...4, KafkaVersions.apiVersions)
         add(Kafka.CreateTopics.self, 2...7, KafkaTopics.createTopics)
         add(Kafka.DeleteTopics.self, 1...6, KafkaAdmin.deleteTopics)
@@ -54,7 +54,7 @@ struct KafkaAPITable: Sendable {
         add(Kafka.AlterConfigs.self, 0...2, KafkaAdmin.alterConfigs)
         add(Kafka.AlterReplicaLogDirs.self, 1...2, KafkaAdmin.alterReplicaLogDirs, .large)
         add(Kafka.DescribeLogDirs.self, 1...4, KafkaAdmin.describeLogDirs, .large)
-        add(Kafka.SaslAuthenticate.self, 0...2, KafkaSignIn.Handler.authenticate, .sasl)
+        add(Kafka.SaslAuthenticate.self, 0...2, KafkaAuthentication.Handler.authenticate, .sasl)
         add(Kafka.CreatePartitions.self, 0...3, KafkaAdmin.createPartitions)
         add(Kafka.DeleteGroups.self, 0...2, KafkaGroups.deleteGroups)
         add(Kafka.ElectLeaders.self, 0...2, KafkaAdmin.electLeaders)

@@ -16,7 +16,7 @@ extension KafkaRoutes {
     static func auditor<API: KafkaAPI>(
         of request: API.Request, _ call: KafkaCall<API>, as api: (any AuditedAPI.Type)?
     ) -> (@Sendable ((any Sendable)?) -> Void)? {
-        guard let api, let file = call.exchange.signIn.audit.file else { return nil }
+        guard let api, let file = call.exchange.authentication.audit.file else { return nil }
         let audit = ChangeAudit(file: file, caller: call.caller, operation: "kafka/\(API.self)")
         return { api.record(erased: request, $0, in: audit) }
     }
@@ -275,7 +275,7 @@ extension Kafka.OffsetDelete: AuditedAPI {
 private func recordACL(
     exists: Bool, _ acl: Kafka.CreateAcls.Request.Rule, error: ErrorCode?, in audit: ChangeAudit
 ) {
-    guard let rule = try? AccessRule(acl) else { return audit.record("cluster", errors: [error]) }
+    guard let rule = try? ACL(acl) else { return audit.record("cluster", errors: [error]) }
     audit.record(
         rule.scope.resource.auditName, AccessChange.rule(rule, exists: exists).description,
         errors: [error])

@@ -1,4 +1,3 @@
-import Access
 import DequeModule
 import Essentials
 import KafkaWire
@@ -21,7 +20,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     typealias OutboundIn = Never
     typealias OutboundOut = ByteBuffer
 
-    private enum Life {
+    private enum Lifecycle {
         case open
         /// Accepts no new requests, and closes after the last response.
         case ending
@@ -31,27 +30,27 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     /// The maximum number of queued requests.
     private static let maxRequests = 100
     /// Reading pauses above this total size of queued requests.
-    private static let maxBytesAhead = 16 << 20
+    private static let maxQueuedBytes = 16 << 20
     /// The memory charged per request in addition to its size.
     private static let overheadBytes = 1 << 10
 
-    let signIn: KafkaSignIn
-    var caller: Caller { signIn.caller }
-    var usage: ClientUsage { door.security.usage }
+    let authentication: KafkaAuthentication
+    var caller: Caller { authentication.caller }
+    var usage: ClientUsage { handler.security.usage }
     let eventLoop: any EventLoop
     let meter: CallMeter
-    var log: CallLog { door.log }
+    var log: CallLog { handler.log }
     let memory: MemoryAccount
     let unsent: UnsentBytesHandler
     private let readSize: ReadSize
-    private let door: KafkaDoor
+    private let handler: KafkaHandler
     private var context: ChannelHandlerContext?
-    private var life = Life.open
+    private var lifecycle = Lifecycle.open
     private var frames: KafkaFrames
     /// The requests without a response, in order.
     private var exchanges = Deque<KafkaExchange>()
     /// How many `exchanges`, from the first, have started.
-    private var begunCount = 0
+    private var startedCount = 0
     /// The total size of `exchanges`.
     private var requestBytes = 0
     /// The bytes received after the size prefix of a request that waits for memory.
@@ -61,7 +60,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     /// Guards `advance` against reentry, since handlers may respond synchronously.
     private var isAdvancing = false
     /// The channel has requested a read, which is deferred.
-    private var isReadHeldBack = false
+    private var isReadDeferred = false
     private var isRetryScheduled = false
     /// The next request waits for a quota, and reading is paused (KIP-219).
     private var isThrottled = false
@@ -69,20 +68,21 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     private var isRevocationCheckScheduled = false
 
     init(
-        _ door: KafkaDoor, caller: Caller, memory: MemoryAccount, readSize: ReadSize = ReadSize(),
+        _ handler: KafkaHandler, caller: Caller, memory: MemoryAccount,
+        readSize: ReadSize = ReadSize(),
         on eventLoop: any EventLoop
     ) {
-        self.door = door
+        self.handler = handler
         self.memory = memory
         self.readSize = readSize
         unsent = UnsentBytesHandler(memory)
-        signIn = KafkaSignIn(caller, security: door.security)
+        authentication = KafkaAuthentication(caller, security: handler.security)
         self.eventLoop = eventLoop
-        meter = door.meters.meter(of: eventLoop)
+        meter = handler.meters.meter(of: eventLoop)
         let limit = min(
-            door.maxRequestBytes, memory.budget.limits.largestRequest - Self.overheadBytes)
-        frames = KafkaFrames { [routes = door.routes, signIn] key in
-            if signIn.isOwed { return KafkaSignIn.maxRequestBytes }
+            handler.maxRequestBytes, memory.budget.limits.largestRequest - Self.overheadBytes)
+        frames = KafkaFrames { [routes = handler.routes, authentication] key in
+            if authentication.isRequired { return KafkaAuthentication.maxRequestBytes }
             return min(limit, routes[key]?.options.maxRequestBytes ?? Router.smallRequest)
         }
     }
@@ -90,9 +90,9 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
         checkAuthentication()
-        guard signIn.isOwed else { return }
-        eventLoop.scheduleTask(in: KafkaSignIn.patience) { [weak self] in
-            if let self, self.signIn.isOwed { self.context?.close(promise: nil) }
+        guard authentication.isRequired else { return }
+        eventLoop.scheduleTask(in: KafkaAuthentication.timeout) { [weak self] in
+            if let self, self.authentication.isRequired { self.context?.close(promise: nil) }
         }
     }
 
@@ -113,7 +113,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     // MARK: Requests
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard life == .open else { return }
+        guard lifecycle == .open else { return }
         requestMark += 1
         let received = unwrapInboundIn(data)
         if frames.missingBytes > received.readableBytes { memory.received(received.readableBytes) }
@@ -129,11 +129,11 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     private func receive(_ bytes: ByteBuffer) {
         var rest = bytes
         do throws(Failure) {
-            while life == .open, let frame = try frames.next(from: &rest, admit: admit) {
-                take(frame)
+            while lifecycle == .open, let frame = try frames.next(from: &rest, admit: admit) {
+                enqueue(frame)
             }
         } catch {
-            return hangUp(because: error.message)
+            return disconnect(reason: error.message)
         }
         readSize.expectedBytes = frames.missingBytes
         guard frames.isWaiting else { return }
@@ -161,7 +161,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     private func retryAdmission() {
-        guard life == .open, frames.isWaiting else { return }
+        guard lifecycle == .open, frames.isWaiting else { return }
         let bytes = unread
         unread = ByteBuffer()
         receive(bytes)
@@ -170,14 +170,14 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     private func checkAuthentication() {
-        guard !isAuthenticated, !door.security.authenticator.isUnauthenticated(caller) else {
+        guard !isAuthenticated, !handler.security.authenticator.isUnauthenticated(caller) else {
             return
         }
         isAuthenticated = true
         memory.authenticate()
     }
 
-    private func take(_ frame: ByteBuffer) {
+    private func enqueue(_ frame: ByteBuffer) {
         let count = frame.readableBytes
         requestBytes += count
         var body = frame
@@ -187,7 +187,8 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
             ?? KafkaRequestHeader(apiKey: -1, version: -1, correlationID: 0, clientID: nil)
         exchanges.append(
             KafkaExchange(
-                header, body: body, byteCount: count, route: door.routes[header.apiKey], on: self))
+                header, body: body, byteCount: count, route: handler.routes[header.apiKey], on: self
+            ))
     }
 
     var fetchSession: KafkaFetchSession {
@@ -204,15 +205,15 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         guard !isAdvancing else { return }
         isAdvancing = true
         var hasWritten = false
-        while life != .ended {
+        while lifecycle != .ended {
             if let first = exchanges.first, let ending = first.ending {
                 exchanges.removeFirst()
-                begunCount -= 1
+                startedCount -= 1
                 hasWritten = true
                 finish(first, ending)
-            } else if mayBegin, !waitsForQuota(exchanges[begunCount]) {
-                begunCount += 1
-                let next = exchanges[begunCount - 1]
+            } else if canStartNext, !waitsForQuota(exchanges[startedCount]) {
+                startedCount += 1
+                let next = exchanges[startedCount - 1]
                 // Only produce requests count: others may wait for as long as the client wants.
                 if next.isPipelined { memory.beginWrite() }
                 next.begin()
@@ -226,15 +227,15 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
             // With less in its account, the connection may be within its fair share again.
             if frames.isWaiting { eventLoop.execute { self.retryAdmission() } }
         }
-        if life == .ending, exchanges.isEmpty {
+        if lifecycle == .ending, exchanges.isEmpty {
             closeWhenSent()
             end()
         }
-        readAgain()
+        resumeReading()
     }
 
     private func waitsForQuota(_ exchange: KafkaExchange) -> Bool {
-        guard !isThrottled, let wait = exchange.takeTurn() else { return isThrottled }
+        guard !isThrottled, let wait = exchange.chargeQuota() else { return isThrottled }
         isThrottled = true
         // The quota may be raised meanwhile.
         eventLoop.scheduleTask(in: TimeAmount(min(wait, .seconds(1)))) {
@@ -244,38 +245,38 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         return true
     }
 
-    private var mayBegin: Bool {
-        guard begunCount < exchanges.count, context?.channel.isWritable == true else {
+    private var canStartNext: Bool {
+        guard startedCount < exchanges.count, context?.channel.isWritable == true else {
             return false
         }
-        if begunCount == 0 { return true }
-        let last = exchanges[begunCount - 1]
+        if startedCount == 0 { return true }
+        let last = exchanges[startedCount - 1]
         // Requests behind one that closes the connection must have no effect.
-        if case .hangUp? = last.ending { return false }
-        return exchanges[begunCount].isPipelined && last.isPipelined && !last.blocksPipeline
+        if case .disconnect? = last.ending { return false }
+        return exchanges[startedCount].isPipelined && last.isPipelined && !last.blocksPipeline
     }
 
     private func finish(_ exchange: KafkaExchange, _ ending: KafkaExchange.Ending) {
         release(exchange)
         checkAuthentication()
         switch ending {
-        case .answer(let pieces, let owners):
-            write(pieces, holding: owners)
-        case .silence:
+        case .response(let buffers, let owners):
+            write(buffers, holding: owners)
+        case .noResponse:
             break
-        case .hangUp(let reason):
-            hangUp(because: reason)
+        case .disconnect(let reason):
+            disconnect(reason: reason)
         }
     }
 
-    private func write(_ pieces: [ByteBuffer], holding owners: [MemoryBudget.Share]) {
+    private func write(_ buffers: [ByteBuffer], holding owners: [MemoryBudget.Reservation]) {
         for owner in owners { unsent.hold(owner) }
-        for piece in pieces { context?.write(wrapOutboundOut(piece), promise: nil) }
+        for buffer in buffers { context?.write(wrapOutboundOut(buffer), promise: nil) }
     }
 
     private func release(_ exchange: KafkaExchange) {
         requestBytes -= exchange.byteCount
-        if exchange.isPipelined, exchange.hasBegun { memory.endWrite() }
+        if exchange.isPipelined, exchange.hasStarted { memory.endWrite() }
         memory.release(exchange.byteCount + Self.overheadBytes + exchange.chargedBytes)
     }
 
@@ -288,14 +289,14 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         eventLoop.scheduleTask(deadline: eventLoop.nextRevocationCheck) { [weak self] in
             guard let self, self.context != nil else { return }
             self.isRevocationCheckScheduled = false
-            for exchange in Array(self.exchanges.prefix(self.begunCount)) {
+            for exchange in Array(self.exchanges.prefix(self.startedCount)) {
                 exchange.checkRevocation()
             }
-            if self.begunCount == 0, !self.signIn.isCurrent {
-                self.hangUp(because: "the password or token is no longer valid")
+            if self.startedCount == 0, !self.authentication.isCurrent {
+                self.disconnect(reason: "the password or token is no longer valid")
                 // Do not wait for a client that does not read its responses.
                 self.context?.close(promise: nil)
-            } else if self.begunCount > 0 || self.caller.hasRevocableCredential {
+            } else if self.startedCount > 0 || self.caller.hasRevocableCredential {
                 self.scheduleRevocationCheck()
             }
         }
@@ -304,8 +305,8 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     // MARK: Reading
 
     func read(context: ChannelHandlerContext) {
-        isReadHeldBack = true
-        readAgain()
+        isReadDeferred = true
+        resumeReading()
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
@@ -314,20 +315,20 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     /// Performs a deferred read, if the limits allow it.
-    private func readAgain() {
-        guard isReadHeldBack, !isThrottled, !frames.isWaiting, exchanges.count < Self.maxRequests,
-            requestBytes <= Self.maxBytesAhead
+    private func resumeReading() {
+        guard isReadDeferred, !isThrottled, !frames.isWaiting, exchanges.count < Self.maxRequests,
+            requestBytes <= Self.maxQueuedBytes
         else { return }
-        isReadHeldBack = false
+        isReadDeferred = false
         context?.read()
     }
 
     // MARK: Closing
 
     /// Closes the connection once the written responses are sent.
-    private func hangUp(because reason: String) {
-        guard life != .ended else { return }
-        door.logger.debug(
+    private func disconnect(reason: String) {
+        guard lifecycle != .ended else { return }
+        handler.logger.debug(
             "Closing a Kafka protocol connection",
             metadata: ["peer": "\(caller.address)", "reason": "\(reason)"])
         closeWhenSent()
@@ -345,12 +346,12 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
 
     /// Cancels all pending requests and closes the fetch session.
     private func end() {
-        guard life != .ended else { return }
-        life = .ended
+        guard lifecycle != .ended else { return }
+        lifecycle = .ended
         // The memory of a partially received request is released when the channel closes.
         let exchanges = exchanges
         self.exchanges = []
-        begunCount = 0
+        startedCount = 0
         for exchange in exchanges {
             release(exchange)
             exchange.cancel()
@@ -362,15 +363,17 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
 
 extension KafkaConnection: ServedConnection {
     /// Queued requests count only if they wait for a quota or memory, not for a client that does not read.
-    var isBusy: Bool { begunCount > 0 || isThrottled || life == .open && frames.isWaiting }
+    var isBusy: Bool { startedCount > 0 || isThrottled || lifecycle == .open && frames.isWaiting }
 
     func shutDownGracefully() {
         // The client is not reading its last responses, which would keep the connection open forever.
-        if life == .ended { context?.close(promise: nil) }
-        guard life == .open else { return }
-        life = .ending
+        if lifecycle == .ended { context?.close(promise: nil) }
+        guard lifecycle == .open else { return }
+        lifecycle = .ending
         // Requests that have not started had no effect, and the client retries them elsewhere.
-        while exchanges.count > begunCount, let exchange = exchanges.popLast() { release(exchange) }
+        while exchanges.count > startedCount, let exchange = exchanges.popLast() {
+            release(exchange)
+        }
         advance()
     }
 }

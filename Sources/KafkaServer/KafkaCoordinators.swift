@@ -31,7 +31,7 @@ struct KafkaCoordinators: Sendable {
             let failure = Failure(
                 .invalidRequest,
                 "only group and transaction coordinators can be looked up")
-            answer(keys.map { Response.Coordinator(key: $0, failure) }, call)
+            respond(keys.map { Response.Coordinator(key: $0, failure) }, call)
         }
     }
 
@@ -48,10 +48,10 @@ struct KafkaCoordinators: Sendable {
             }
         }
         let allowed = zip(keys, denials).filter { $1 == nil }.map(\.0)
-        let plan = CoordinatorSearches(for: allowed, partitionCount: coordinators.leaders.count)
+        let plan = CoordinatorLookups(for: allowed, partitionCount: coordinators.leaders.count)
         let whole: ServiceCall<[Result<BrokerRegistration, Failure>]> = call.forService { result in
             let found = (try? result.get()) ?? []
-            answer(
+            respond(
                 zip(keys, denials).map { key, denial in
                     switch denial.map(Result.failure) ?? plan.result(for: key, in: found) {
                     case .success(let broker):
@@ -60,21 +60,21 @@ struct KafkaCoordinators: Sendable {
                     }
                 }, call)
         }
-        let gathering = Gathering(count: plan.groups.count, for: whole)
-        let searches = plan.groups.indices.map { index in
+        let gathering = ResultCollector(count: plan.groups.count, for: whole)
+        let lookups = plan.groups.indices.map { index in
             ServiceCall<BrokerRegistration>(
-                from: call.caller, on: call.eventLoop, mayBePassedOn: true
+                from: call.caller, on: call.eventLoop, mayBeForwarded: true
             ) {
-                gathering.take($0, at: index)
+                gathering.record($0, at: index)
             }
         }
-        whole.whenCancelled { for search in searches { search.cancel() } }
-        for (group, search) in zip(plan.groups, searches) {
-            coordinators.findBroker(group, search)
+        whole.whenCancelled { for lookup in lookups { lookup.cancel() } }
+        for (group, lookup) in zip(plan.groups, lookups) {
+            coordinators.findBroker(group, lookup)
         }
     }
 
-    private func answer(
+    private func respond(
         _ coordinators: [Response.Coordinator], _ call: KafkaCall<Kafka.FindCoordinator>
     ) {
         var response = Response(coordinators: coordinators)
@@ -91,7 +91,7 @@ struct KafkaCoordinators: Sendable {
 }
 
 /// Plans the coordinator lookups for many keys: one lookup serves all keys of the same partition.
-struct CoordinatorSearches: Sendable {
+struct CoordinatorLookups: Sendable {
     /// The keys to look up.
     private(set) var groups: [String] = []
     /// The index in `groups` of each partition's key.

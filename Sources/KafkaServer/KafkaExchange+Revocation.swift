@@ -1,5 +1,4 @@
 import Essentials
-import KafkaWire
 import NIOCore
 import NodeCore
 
@@ -12,16 +11,16 @@ extension KafkaExchange {
         guard ending == nil, !isDenialPending, let failure = grants?.revocation(isResponding: false)
         else { return }
         let onCancel = onCancel
-        end(.hangUp(reason: failure.message))
+        end(.disconnect(reason: failure.message))
         onCancel?()
     }
 }
 
 extension KafkaCall {
     /// Returns a call for a long-waiting service, which fails if a permission is revoked meanwhile.
-    func forWaitingService<Answer>(
-        completion: @escaping (Result<Answer, Failure>) -> Void
-    ) -> ServiceCall<Answer> {
+    func forWaitingService<Response>(
+        completion: @escaping (Result<Response, Failure>) -> Void
+    ) -> ServiceCall<Response> {
         let call = forService(completion: completion)
         // The call of a large request lives on another event loop than its exchange.
         exchange.eventLoop.runNow { [exchange] in
@@ -34,7 +33,7 @@ extension KafkaCall {
                 exchange.isDenialPending = true
                 call.eventLoop.runNow {
                     // A response that is already on its way must still fail the check.
-                    guard !call.isOver else { return }
+                    guard !call.isFinished else { return }
                     grants.removeAll()
                     call.abort(denial)
                 }

@@ -17,11 +17,11 @@ import Telemetry
 final class KafkaExchange: @unchecked Sendable {
     enum Ending {
         /// - Parameter owners: memory reservations, held until the bytes are written to the socket.
-        case answer([ByteBuffer], owners: [MemoryBudget.Share])
+        case response([ByteBuffer], owners: [MemoryBudget.Reservation])
         /// The client expects no response.
-        case silence
+        case noResponse
         /// The connection is closed after the earlier responses.
-        case hangUp(reason: String)
+        case disconnect(reason: String)
     }
 
     private enum Phase {
@@ -57,8 +57,8 @@ final class KafkaExchange: @unchecked Sendable {
     private let connection: KafkaConnection
     private var phase = Phase.waiting
     /// When the quota lets the request start; `nil` until it is charged.
-    private var turn: NIODeadline?
-    private var beginning = NIODeadline.distantFuture
+    private var throttledUntil: NIODeadline?
+    private var startTime = NIODeadline.distantFuture
 
     init(
         _ header: KafkaRequestHeader, body: ByteBuffer, byteCount: Int, route: KafkaRoute?,
@@ -71,7 +71,7 @@ final class KafkaExchange: @unchecked Sendable {
         self.connection = connection
     }
 
-    var signIn: KafkaSignIn { connection.signIn }
+    var authentication: KafkaAuthentication { connection.authentication }
 
     /// Usable on any thread.
     var memory: MemoryAccount { connection.memory }
@@ -96,15 +96,15 @@ final class KafkaExchange: @unchecked Sendable {
     private var throttle: Throttle? { quota.flatMap { connection.usage.throttle($0, of: caller) } }
 
     /// Charges the request to its quota, once, and returns how long it must still wait for earlier usage.
-    func takeTurn() -> Duration? {
-        guard let quota, !signIn.isOwed else { return nil }
+    func chargeQuota() -> Duration? {
+        guard let quota, !authentication.isRequired else { return nil }
         let (wait, now) = (throttle?.wait, eventLoop.now)
-        if turn == nil {
-            turn = now + TimeAmount(wait ?? .zero)
+        if throttledUntil == nil {
+            throttledUntil = now + TimeAmount(wait ?? .zero)
             connection.usage.count(quota, requestBytes: byteCount, of: caller)
         }
-        guard wait != nil, let turn, turn > now else { return nil }
-        return Duration(turn - now)
+        guard wait != nil, let throttledUntil, throttledUntil > now else { return nil }
+        return Duration(throttledUntil - now)
     }
 
     /// Charges the fetched bytes to the quota, and returns the throttle time for the response.
@@ -132,7 +132,7 @@ final class KafkaExchange: @unchecked Sendable {
         route.map { $0.options.isPipelined && $0.versions.contains(header.version) } ?? false
     }
 
-    var hasBegun: Bool {
+    var hasStarted: Bool {
         if case .waiting = phase { false } else { true }
     }
 
@@ -142,20 +142,22 @@ final class KafkaExchange: @unchecked Sendable {
 
     func begin() {
         phase = .open
-        beginning = eventLoop.now
-        if let reason = signIn.refusal(ofAPI: header.apiKey) { return end(.hangUp(reason: reason)) }
+        startTime = eventLoop.now
+        if let reason = authentication.disconnectReason(ofAPI: header.apiKey) {
+            return end(.disconnect(reason: reason))
+        }
         guard let route, route.versions.contains(header.version) else {
-            return end(KafkaVersions.refusal(of: header, route: route))
+            return end(KafkaVersions.rejection(of: header, route: route))
         }
         // Requests without a quota need no grants, so that a client can replace an expired credential.
-        if quota != nil { grants = signIn.makeGrants(for: caller) }
+        if quota != nil { grants = authentication.makeGrants(for: caller) }
         if grants != nil || header.apiKey == Kafka.SaslAuthenticate.key {
             connection.scheduleRevocationCheck()
         }
         do throws(KafkaWireError) {
             try route.begin(self)
         } catch {
-            end(.hangUp(reason: "\(route.name) \(header.version) cannot be decoded: \(error)"))
+            end(.disconnect(reason: "\(route.name) \(header.version) cannot be decoded: \(error)"))
         }
         body = ByteBuffer()
     }
@@ -165,8 +167,8 @@ final class KafkaExchange: @unchecked Sendable {
         guard case .open = phase else { return }
         phase = .ended(ending)
         // X7: no response after a revocation. The grants are checked again just before it is queued.
-        if case .answer = ending, let failure = grants?.revocation(isResponding: true) {
-            phase = .ended(.hangUp(reason: failure.message))
+        if case .response = ending, let failure = grants?.revocation(isResponding: true) {
+            phase = .ended(.disconnect(reason: failure.message))
         }
         onCancel = nil
         onRevocationCheck = nil
@@ -176,13 +178,15 @@ final class KafkaExchange: @unchecked Sendable {
     }
 
     private func measure() {
-        let time = (eventLoop.now - beginning).nanoseconds - idleTime.nanoseconds
-        connection.meter.ended(route?.number ?? 0, nanoseconds: time)
-        if case .hangUp? = ending { connection.meter.failed(route?.number ?? 0, "hang_up") }
+        let time = (eventLoop.now - startTime).nanoseconds - idleTime.nanoseconds
+        connection.meter.recordCompletion(route?.number ?? 0, nanoseconds: time)
+        if case .disconnect? = ending {
+            connection.meter.recordError(route?.number ?? 0, "hang_up")
+        }
         // These requests wait for other group members, so they are not logged as slow.
         let waitsForOthers = [Kafka.JoinGroup.key, Kafka.SyncGroup.key].contains(header.apiKey)
         if let route, !waitsForOthers, connection.log.isSlow(nanoseconds: time) {
-            connection.log.wasSlow(
+            connection.log.logSlowCall(
                 "kafka/\(route.name)", nanoseconds: time, caller: caller, trace: nil)
         }
     }
@@ -190,7 +194,7 @@ final class KafkaExchange: @unchecked Sendable {
     /// Ends the exchange because the connection has closed.
     func cancel() {
         let onCancel = onCancel
-        phase = .ended(.silence)
+        phase = .ended(.noResponse)
         self.onCancel = nil
         onRevocationCheck = nil
         onOutcome.withLock { $0.take() }?(nil)
@@ -220,28 +224,28 @@ struct KafkaCall<API: KafkaAPI>: Sendable {
     /// Encodes the response on the calling thread, which may be any, and sends it.
     ///
     /// - Parameter owners: memory reservations, held until the bytes are written to the socket or discarded.
-    func respond(_ response: API.Response, holding owners: [MemoryBudget.Share] = []) {
+    func respond(_ response: API.Response, holding owners: [MemoryBudget.Reservation] = []) {
         exchange.onOutcome.withLock { $0.take() }?(response)
         let frame = API.frame(
             response, version: version, correlationID: exchange.header.correlationID,
             restoring: placeholders)
         let size = frame.reduce(0) { $0 + $1.readableBytes }
         guard size <= Int(Int32.max) else {
-            return hangUp(because: "the response is too large")
+            return disconnect(reason: "the response is too large")
         }
         guard owners.isEmpty, size > MemoryBudget.maxUnreservedBytes else {
-            return end(.answer(frame, owners: owners))
+            return end(.response(frame, owners: owners))
         }
         guard let share = exchange.memory.reserve(response: size) else {
-            return hangUp(because: "there is no memory for a response of \(size) bytes")
+            return disconnect(reason: "there is no memory for a response of \(size) bytes")
         }
-        end(.answer(frame, owners: [share]))
+        end(.response(frame, owners: [share]))
     }
 
-    func endWithoutResponse() { end(.silence) }
+    func endWithoutResponse() { end(.noResponse) }
 
     /// Closes the connection after the responses to earlier requests.
-    func hangUp(because reason: String) { end(.hangUp(reason: reason)) }
+    func disconnect(reason: String) { end(.disconnect(reason: reason)) }
 
     private func end(_ ending: KafkaExchange.Ending) {
         guard !exchange.eventLoop.inEventLoop else { return exchange.end(ending) }
@@ -262,9 +266,9 @@ struct KafkaCall<API: KafkaAPI>: Sendable {
     }
 
     /// Returns a service call that is cancelled if the client disconnects.
-    func forService<Answer>(
-        completion: @escaping (Result<Answer, Failure>) -> Void
-    ) -> ServiceCall<Answer> {
+    func forService<Response>(
+        completion: @escaping (Result<Response, Failure>) -> Void
+    ) -> ServiceCall<Response> {
         let call = ServiceCall(from: caller, on: eventLoop, completion: completion)
         whenCancelled { call.cancel() }
         return call

@@ -28,7 +28,7 @@ final class KafkaFetch: @unchecked Sendable {
     /// How often a waiting fetch checks whether its replicas may be stale.
     private static let checkInterval = TimeAmount.milliseconds(500)
     /// X4: the maximum number of partitions read in one event loop iteration.
-    private static let partsPerTurn = 1_024
+    private static let partitionsPerIteration = 1_024
 
     private let call: KafkaCall<Kafka.Fetch>
     /// Has no grants, because `failRevokedParts` reports revocations per partition.
@@ -46,19 +46,19 @@ final class KafkaFetch: @unchecked Sendable {
     private var idleSince = NIODeadline.distantPast
 
     /// The partitions of this round, the index of the next one, and the number of reads in flight.
-    private var round: [KafkaFetchPart] = []
+    private var round: [KafkaFetchPartition] = []
     private var next = 0
-    private var openCount = 0
+    private var inFlightCount = 0
     /// The bytes read so far, and the most that the reads in flight may add.
     private var readBytes = 0
     private var expectedBytes = 0
     /// The bytes that were read and then released while the fetch waits for more.
     private var seenBytes = 0
-    private var seen: [KafkaFetchPart] = []
+    private var seen: [KafkaFetchPartition] = []
     /// The partitions with a result, in read order.
-    private var answered: [KafkaFetchPart] = []
+    private var completed: [KafkaFetchPartition] = []
     /// The partitions skipped for lack of memory or of space in the response.
-    private var passedOver: [KafkaFetchPart] = []
+    private var skipped: [KafkaFetchPartition] = []
     /// An error or a preferred replica must be reported without waiting.
     private var isUrgent = false
     /// `continueRound` is running or scheduled; guards against reentry, since cached reads complete synchronously.
@@ -103,7 +103,11 @@ final class KafkaFetch: @unchecked Sendable {
         call.exchange.onCancel = { self.cancel() }
         call.exchange.onRevocationCheck = { self.failRevokedParts() }
         failRevokedParts()
-        if partitions.standing().isFenced { session.doubtAll() } else { session.doubtFollowers() }
+        if partitions.brokerStatus().isFenced {
+            session.invalidateAll()
+        } else {
+            session.invalidateFollowers()
+        }
         if let only = session.only {
             // A single partition needs no watch, because its read does the waiting too.
             only.watch?.cancel()
@@ -131,15 +135,15 @@ final class KafkaFetch: @unchecked Sendable {
         guard session.accessVersion != version else { return }
         session.accessVersion = version
         var denials: [String: Failure?] = [:]
-        var revoked: [(part: KafkaFetchPart, denial: Failure)] = []
+        var revoked: [(part: KafkaFetchPartition, denial: Failure)] = []
         for part in session.all {
             guard let topic = try? name(of: part).topic else { continue }
             let found = denials[topic] ?? denial(ofTopic: topic)
             denials[topic] = .some(found)
             if let found { revoked.append((part, found)) }
         }
-        for (part, denial) in revoked { take(.failure(denial), for: part) }
-        session.doubt(revoked.map(\.part))
+        for (part, denial) in revoked { setResult(.failure(denial), for: part) }
+        session.invalidate(revoked.map(\.part))
         // Last, because the end of a read may send the response.
         for (part, denial) in revoked { part.cancelRead?(denial) }
     }
@@ -159,19 +163,19 @@ final class KafkaFetch: @unchecked Sendable {
         if case .ended = phase { return }
         round = session.takeDue()
         next = 0
-        readOn()
+        continueRound()
     }
 
     /// Reads the round's partitions in order, as many at a time as fit into the response.
-    private func readOn() {
+    private func continueRound() {
         guard !isStarting else { return }
         isStarting = true
-        let lastOfTurn = next + Self.partsPerTurn
+        let iterationEnd = next + Self.partitionsPerIteration
         while next < round.count {
-            guard next < lastOfTurn else {
+            guard next < iterationEnd else {
                 return call.eventLoop.executeYielding {
                     self.isStarting = false
-                    if self.phase != .ended { self.readOn() }
+                    if self.phase != .ended { self.continueRound() }
                 }
             }
             let part = round[next]
@@ -179,28 +183,28 @@ final class KafkaFetch: @unchecked Sendable {
             if left > 0 {
                 let limit = min(part.maxBytes, left)
                 let expected = max(limit, Self.likelyBatchBytes)
-                guard openCount == 0 || expectedBytes + expected <= left else { break }
+                guard inFlightCount == 0 || expectedBytes + expected <= left else { break }
                 read(part, limit: limit, expected: expected)
             } else {
-                passedOver.append(part)
-                if case .all = scope, part.told == nil { findEnd(part) }
+                skipped.append(part)
+                if case .all = scope, part.reported == nil { findEnd(part) }
             }
             next += 1
         }
         isStarting = false
-        if next == round.count, openCount == 0 { endRound() }
+        if next == round.count, inFlightCount == 0 { endRound() }
     }
 
-    private func request(for part: KafkaFetchPart) throws(Failure) -> FetchRecordsRequest {
+    private func request(for part: KafkaFetchPartition) throws(Failure) -> FetchRecordsRequest {
         FetchRecordsRequest(
             partition: try name(of: part), offset: part.position.offset,
             currentLeaderEpoch: part.position.currentLeaderEpoch,
-            lastReadEpoch: part.position.lastReadEpoch, isolation: isolation, rack: rack,
+            lastFetchedEpoch: part.position.lastFetchedEpoch, isolation: isolation, rack: rack,
             // A client with a rack chose this replica (KIP-392); it did not just come to a former leader.
             fromReplica: !rack.isEmpty)
     }
 
-    private func name(of part: KafkaFetchPart) throws(Failure) -> PartitionName {
+    private func name(of part: KafkaFetchPartition) throws(Failure) -> PartitionName {
         guard part.key.topic.isEmpty else {
             return PartitionName(topic: part.key.topic, partition: part.key.partition)
         }
@@ -210,9 +214,9 @@ final class KafkaFetch: @unchecked Sendable {
         return PartitionName(topic: topic.name, partition: part.key.partition)
     }
 
-    private func read(_ part: KafkaFetchPart, limit: Int, expected: Int) {
+    private func read(_ part: KafkaFetchPartition, limit: Int, expected: Int) {
         // X1: only a fetch that holds no memory may wait for some, or fetches would deadlock.
-        let waitsForMemory = readBytes == 0 && openCount == 0
+        let waitsForMemory = readBytes == 0 && inFlightCount == 0
         expectedBytes += expected
         perform(part) { () throws(Failure) -> FetchRecordsRequest in
             var request = try request(for: part)
@@ -221,7 +225,7 @@ final class KafkaFetch: @unchecked Sendable {
             return request
         } then: { [self] result in
             expectedBytes -= expected
-            take(result, for: part)
+            setResult(result, for: part)
             if case .success(let outcome) = result, outcome.batches.readableBytes == 0,
                 outcome.preferredReplica == nil
             {
@@ -230,14 +234,14 @@ final class KafkaFetch: @unchecked Sendable {
                     watch(part, after: outcome)
                 } else {
                     // More records exist, but there was no memory for them.
-                    passedOver.append(part)
+                    skipped.append(part)
                 }
             }
-            readOn()
+            continueRound()
         }
     }
 
-    private func readAndWait(_ part: KafkaFetchPart) {
+    private func readAndWait(_ part: KafkaFetchPartition) {
         perform(part) { () throws(Failure) -> FetchRecordsRequest in
             var request = try request(for: part)
             request.maxBytes = min(part.maxBytes, maxBytes)
@@ -251,13 +255,13 @@ final class KafkaFetch: @unchecked Sendable {
             if case .success(let outcome) = result {
                 call.exchange.idleTime = outcome.idleTime ?? .zero
             }
-            take(result, for: part)
+            setResult(result, for: part)
             respond()
         }
     }
 
     /// Looks up the end offset of a partition whose records do not fit into the response.
-    private func findEnd(_ part: KafkaFetchPart) {
+    private func findEnd(_ part: KafkaFetchPartition) {
         perform(part) { () throws(Failure) -> OffsetRequest in
             OffsetRequest(
                 partition: try name(of: part), query: .latest,
@@ -266,25 +270,25 @@ final class KafkaFetch: @unchecked Sendable {
             let isFound = (try? result.get()) != nil
             // Only the leader can report the end offset, so a follower's error is dropped.
             if isFound || rack.isEmpty {
-                take(
+                setResult(
                     result.map { outcome in
                         FetchOutcome(
                             batches: ByteBuffer(), highWatermark: outcome.offset ?? -1,
                             logStartOffset: -1, leaderEpoch: outcome.leaderEpoch)
                     }, for: part)
             }
-            readOn()
+            continueRound()
         }
     }
 
     private func perform<Request: PartitionRequest>(
-        _ part: KafkaFetchPart, _ request: () throws(Failure) -> Request,
-        then: @escaping (Result<Request.Answer, Failure>) -> Void
+        _ part: KafkaFetchPartition, _ request: () throws(Failure) -> Request,
+        then: @escaping (Result<Request.Response, Failure>) -> Void
     ) {
-        openCount += 1
-        let service = ServiceCall<Request.Answer>(from: caller, on: call.eventLoop) {
+        inFlightCount += 1
+        let service = ServiceCall<Request.Response>(from: caller, on: call.eventLoop) {
             [self] result in
-            openCount -= 1
+            inFlightCount -= 1
             part.cancelRead = nil
             then(result)
         }
@@ -298,10 +302,10 @@ final class KafkaFetch: @unchecked Sendable {
         }
     }
 
-    private func take(_ result: Result<FetchOutcome, Failure>, for part: KafkaFetchPart) {
+    private func setResult(_ result: Result<FetchOutcome, Failure>, for part: KafkaFetchPartition) {
         seenBytes -= part.seenBytes
         part.seenBytes = 0
-        if part.result == nil { answered.append(part) }
+        if part.result == nil { completed.append(part) }
         // A fetch response has only error codes, and a message per partition would dominate its memory use.
         part.result = result.mapError { Failure(status: $0.status, code: $0.code, "") }
         readBytes += part.readBytes
@@ -312,11 +316,11 @@ final class KafkaFetch: @unchecked Sendable {
     }
 
     /// Marks the partition as due once it has changed from `outcome`.
-    private func watch(_ part: KafkaFetchPart, after outcome: FetchOutcome) {
+    private func watch(_ part: KafkaFetchPartition, after outcome: FetchOutcome) {
         guard let name = try? name(of: part),
             let replica = partitions.replicas.replica(
                 topic: name.topic, partition: name.partition)
-        else { return passedOver.append(part) }
+        else { return skipped.append(part) }
         let state = partitions.metadata.current.topic(named: name.topic)?.partitions[
             checked: name.partition]
         session.watch(
@@ -326,14 +330,14 @@ final class KafkaFetch: @unchecked Sendable {
     private func endRound() {
         switch phase {
         case .reading:
-            if readBytes == 0, !isUrgent, !passedOver.isEmpty {
+            if readBytes == 0, !isUrgent, !skipped.isEmpty {
                 // These were skipped for lack of memory. Now that no read is in flight, one of them may wait for it.
-                for part in passedOver { session.makeDue(part) }
-                passedOver = []
+                for part in skipped { session.makeDue(part) }
+                skipped = []
                 return call.eventLoop.executeYielding { self.readRound() }
             }
             let isEnough =
-                isUrgent || !passedOver.isEmpty || readBytes + seenBytes >= minBytes
+                isUrgent || !skipped.isEmpty || readBytes + seenBytes >= minBytes
                 || call.eventLoop.now >= deadline || session.isEmpty
             if isEnough { readLast() } else { wait() }
         case .readingLast: respond()
@@ -345,7 +349,7 @@ final class KafkaFetch: @unchecked Sendable {
 
     private func wait() {
         // X1: a waiting fetch holds no memory. It drops the records, and reads them again for the response.
-        for part in answered where part.readBytes > 0 {
+        for part in completed where part.readBytes > 0 {
             guard case .success(let outcome)? = part.result else { continue }
             part.seenBytes = part.readBytes
             seenBytes += part.seenBytes
@@ -353,7 +357,7 @@ final class KafkaFetch: @unchecked Sendable {
             seen.append(part)
             watch(part, after: outcome)
         }
-        answered.removeAll { $0.result == nil }
+        completed.removeAll { $0.result == nil }
         readBytes = 0
         if session.hasDue { return readRound() }
         phase = .waiting
@@ -368,18 +372,18 @@ final class KafkaFetch: @unchecked Sendable {
         call.exchange.idleTime += .nanoseconds((call.eventLoop.now - idleSince).nanoseconds)
         session.onWake = nil
         // Resume in a later task, since more partitions may become due in this one.
-        call.eventLoop.execute { self.goOn() }
+        call.eventLoop.execute { self.resume() }
     }
 
-    private func goOn() {
+    private func resume() {
         guard phase == .reading else { return }
         let now = call.eventLoop.now
         if now >= nextCheck || now >= deadline {
             nextCheck = now + Self.checkInterval
-            if partitions.standing().isFenced {
-                session.doubtAll()
+            if partitions.brokerStatus().isFenced {
+                session.invalidateAll()
             } else {
-                session.doubtFollowers()
+                session.invalidateFollowers()
             }
         }
         if session.hasDue {
@@ -410,52 +414,52 @@ final class KafkaFetch: @unchecked Sendable {
         failRevokedParts()
         typealias Response = Kafka.Fetch.Response
         var hints = KafkaLeaderHints(partitions.metadata.current, for: caller)
-        var owners: [MemoryBudget.Share] = []
+        var owners: [MemoryBudget.Reservation] = []
         var sentBytes = 0
         var topics: [Response.Topic] = []
         let isComplete: Bool
-        let parts: [KafkaFetchPart]
+        let parts: [KafkaFetchPartition]
         switch scope {
         case .all(let all): (isComplete, parts) = (true, all)
-        case .changes: (isComplete, parts) = (false, answered)
+        case .changes: (isComplete, parts) = (false, completed)
         }
         for part in parts {
-            var answer = Response.Topic.Partition(part, isolation: isolation)
+            var entry = Response.Topic.Partition(part, isolation: isolation)
             // Earlier versions have no field for the leader's address, and kafka-python fails on an unknown leader.
             if call.version >= 16, case .failure(let failure)? = part.result,
                 let name = try? name(of: part)
             {
                 let leader = hints.leader(of: name, after: failure.kafkaCode)
-                answer.currentLeader = .init(leaderID: leader.id, leaderEpoch: leader.epoch)
+                entry.currentLeader = .init(leaderID: leader.id, leaderEpoch: leader.epoch)
             }
-            var isNews = isComplete || answer.error != nil || answer.preferredReadReplica >= 0
+            var isIncluded = isComplete || entry.error != nil || entry.preferredReadReplica >= 0
             if case .success(let outcome)? = part.result {
                 // The first batch is always sent, whatever its size; the others only if they fit.
                 if sentBytes > 0, sentBytes + part.readBytes > maxBytes {
-                    answer.records = ByteBuffer()
+                    entry.records = ByteBuffer()
                 } else if part.readBytes > 0 {
                     sentBytes += part.readBytes
-                    if let share = outcome.share { owners.append(share) }
-                    isNews = true
+                    if let share = outcome.reservation { owners.append(share) }
+                    isIncluded = true
                 }
-                let ends = KafkaFetchPart.Ends(outcome)
-                if ends != part.told { isNews = true }
-                part.told = ends
+                let ends = KafkaFetchPartition.Offsets(outcome)
+                if ends != part.reported { isIncluded = true }
+                part.reported = ends
             } else if part.result != nil {
-                part.told = nil
+                part.reported = nil
             }
-            guard isNews else { continue }
+            guard isIncluded else { continue }
             if topics.last?.topicID != part.key.topicID || topics.last?.name != part.key.topic {
                 topics.append(Response.Topic(name: part.key.topic, topicID: part.key.topicID))
             }
-            topics[topics.count - 1].partitions.append(answer)
+            topics[topics.count - 1].partitions.append(entry)
         }
-        for part in answered {
+        for part in completed {
             if part.readBytes > 0 { session.putLast(part) }
             part.result = nil
             if part.watch == nil { session.makeDue(part) }
         }
-        for part in passedOver { session.makeDue(part) }
+        for part in skipped { session.makeDue(part) }
         let response = Response(
             throttleMilliseconds: call.exchange.throttleMilliseconds(afterFetching: sentBytes),
             sessionID: session.id, topics: topics,

@@ -14,7 +14,7 @@ import Replicas
 final class KafkaFetchSession: @unchecked Sendable {
     /// The partitions that a response covers.
     enum Scope {
-        case all([KafkaFetchPart])
+        case all([KafkaFetchPartition])
         /// The session's partitions that have changed.
         case changes
     }
@@ -31,12 +31,12 @@ final class KafkaFetchSession: @unchecked Sendable {
     private var nextEpoch: Int32 = 1
     private var usesTopicIDs = false
     private var isolation = ReadIsolation.uncommitted
-    private var parts: [KafkaFetchPart.Key: KafkaFetchPart] = [:]
+    private var parts: [KafkaFetchPartition.Key: KafkaFetchPartition] = [:]
     /// The partitions that the next fetch reads.
-    private var due: [KafkaFetchPart] = []
+    private var due: [KafkaFetchPartition] = []
     /// The partitions watched at a follower, which may lose contact with its leader and miss updates.
-    private var watchedAtFollowers: [KafkaFetchPart] = []
-    private var lastTurn = 0
+    private var watchedAtFollowers: [KafkaFetchPartition] = []
+    private var lastReadOrder = 0
     /// The bytes reserved in the `fetchSessions` pool; `nil` if it is full, so no state outlives the request.
     private var heldBytes: Int? = 0
     private var alarm: NIODeadline?
@@ -56,13 +56,13 @@ final class KafkaFetchSession: @unchecked Sendable {
     /// - Throws: if the session id, the epoch or the use of topic ids does not match.
     func begin(_ request: Kafka.Fetch.Request, version: Int16) throws(Failure) -> Scope {
         let isolation = ReadIsolation(kafka: request.isolationLevel)
-        if isolation != self.isolation { doubtAll() }
+        if isolation != self.isolation { invalidateAll() }
         self.isolation = isolation
         guard request.sessionEpoch > 0 else {
             let all = replaceAll(by: request.topics)
             usesTopicIDs = version >= 13
             nextEpoch = 1
-            makeRoom()
+            reserveMemory()
             let isWanted = request.sessionEpoch == 0 && version >= 7
             id = isWanted && heldBytes != nil && !all.isEmpty ? .random(in: 1 ... .max) : 0
             return .all(all)
@@ -97,7 +97,7 @@ final class KafkaFetchSession: @unchecked Sendable {
                 }
             }
         }
-        makeRoom()
+        reserveMemory()
         if parts.isEmpty || heldBytes == nil {
             // The client starts over with a full fetch.
             id = 0
@@ -105,15 +105,15 @@ final class KafkaFetchSession: @unchecked Sendable {
         return parts.isEmpty ? .all([]) : .changes
     }
 
-    var all: [KafkaFetchPart] { Array(parts.values) }
+    var all: [KafkaFetchPartition] { Array(parts.values) }
 
-    var only: KafkaFetchPart? { parts.count == 1 ? parts.values.first : nil }
+    var only: KafkaFetchPartition? { parts.count == 1 ? parts.values.first : nil }
 
-    private func replaceAll(by topics: [Kafka.Fetch.Request.Topic]) -> [KafkaFetchPart] {
+    private func replaceAll(by topics: [Kafka.Fetch.Request.Topic]) -> [KafkaFetchPartition] {
         var old = parts
         parts.removeAll(keepingCapacity: true)
-        lastTurn = 0
-        var all: [KafkaFetchPart] = []
+        lastReadOrder = 0
+        var all: [KafkaFetchPartition] = []
         for topic in topics {
             for partition in topic.partitions {
                 let key = key(topic.topicID, topic.name, partition.partition)
@@ -129,18 +129,18 @@ final class KafkaFetchSession: @unchecked Sendable {
         return all
     }
 
-    private func key(_ id: TopicID, _ name: String, _ partition: Int32) -> KafkaFetchPart.Key {
-        KafkaFetchPart.Key(topicID: id, topic: name, partition: partition)
+    private func key(_ id: TopicID, _ name: String, _ partition: Int32) -> KafkaFetchPartition.Key {
+        KafkaFetchPartition.Key(topicID: id, topic: name, partition: partition)
     }
 
     @discardableResult
     private func add(
-        _ key: KafkaFetchPart.Key, _ wish: Kafka.Fetch.Request.Topic.Partition,
-        known: KafkaFetchPart?
-    ) -> KafkaFetchPart {
-        let position = KafkaFetchPart.Position(wish)
-        let maxBytes = max(1, Int(wish.partitionMaxBytes))
-        let part = known ?? KafkaFetchPart(key, position, maxBytes: maxBytes)
+        _ key: KafkaFetchPartition.Key, _ requested: Kafka.Fetch.Request.Topic.Partition,
+        known: KafkaFetchPartition?
+    ) -> KafkaFetchPartition {
+        let position = KafkaFetchPartition.Position(requested)
+        let maxBytes = max(1, Int(requested.partitionMaxBytes))
+        let part = known ?? KafkaFetchPartition(key, position, maxBytes: maxBytes)
         part.maxBytes = maxBytes
         if part.position != position {
             part.position = position
@@ -153,7 +153,7 @@ final class KafkaFetchSession: @unchecked Sendable {
         return part
     }
 
-    private func forget(_ forgotten: [KafkaFetchPart]) {
+    private func forget(_ forgotten: [KafkaFetchPartition]) {
         for part in forgotten { part.isForgotten = true }
         PartitionWatch.cancel(forgotten.compactMap(\.watch))
     }
@@ -161,13 +161,13 @@ final class KafkaFetchSession: @unchecked Sendable {
     // MARK: Due partitions
 
     /// Moves the partition to the end of the read order, for fairness.
-    func putLast(_ part: KafkaFetchPart) {
-        lastTurn += 1
-        part.turn = lastTurn
+    func putLast(_ part: KafkaFetchPartition) {
+        lastReadOrder += 1
+        part.readOrder = lastReadOrder
     }
 
     /// Marks the partition to be read by the waiting fetch, or else by the next one.
-    func makeDue(_ part: KafkaFetchPart) {
+    func makeDue(_ part: KafkaFetchPartition) {
         guard !part.isDue, !part.isForgotten else { return }
         part.isDue = true
         due.append(part)
@@ -178,8 +178,8 @@ final class KafkaFetchSession: @unchecked Sendable {
     var isEmpty: Bool { parts.isEmpty }
 
     /// Removes and returns the due partitions, in read order.
-    func takeDue() -> [KafkaFetchPart] {
-        let taken = due.filter { !$0.isForgotten }.sorted { $0.turn < $1.turn }
+    func takeDue() -> [KafkaFetchPartition] {
+        let taken = due.filter { !$0.isForgotten }.sorted { $0.readOrder < $1.readOrder }
         for part in due { part.isDue = false }
         due = []
         return taken
@@ -187,7 +187,8 @@ final class KafkaFetchSession: @unchecked Sendable {
 
     /// Marks the partition as due once it has changed from `outcome`.
     func watch(
-        _ part: KafkaFetchPart, at replica: Replica, isLeader: Bool, after outcome: FetchOutcome
+        _ part: KafkaFetchPartition, at replica: Replica, isLeader: Bool,
+        after outcome: FetchOutcome
     ) {
         if !isLeader { watchedAtFollowers.append(part) }
         part.watch?.cancel()
@@ -200,16 +201,16 @@ final class KafkaFetchSession: @unchecked Sendable {
         }
     }
 
-    func doubtAll() { doubt(all) }
+    func invalidateAll() { invalidate(all) }
 
-    func doubtFollowers() {
+    func invalidateFollowers() {
         guard !watchedAtFollowers.isEmpty else { return }
         defer { watchedAtFollowers = [] }
-        doubt(watchedAtFollowers)
+        invalidate(watchedAtFollowers)
     }
 
     /// Cancels the watches of these partitions and marks them as due, although no change was reported.
-    func doubt(_ parts: [KafkaFetchPart]) {
+    func invalidate(_ parts: [KafkaFetchPartition]) {
         PartitionWatch.cancel(parts.compactMap(\.watch))
         for part in parts where part.watch != nil {
             part.watch = nil
@@ -231,7 +232,7 @@ final class KafkaFetchSession: @unchecked Sendable {
     // MARK: Memory
 
     /// X1: charges the session to its pool; if that is full, the client is still served, but only with full fetches.
-    private func makeRoom() {
+    private func reserveMemory() {
         let held = heldBytes ?? 0
         let bytes = parts.count * Self.partBytes + parts.capacity * Self.slotBytes
         let fits = bytes <= held || memory.reserve(bytes - held, in: .fetchSessions)

@@ -12,9 +12,9 @@ struct KafkaFrames {
     private var size: Int?
 
     /// The size prefix and the API key.
-    private static let startBytes = 6
+    private static let prefixBytes = 6
     /// The shortest header: key, version, correlation id, and no client id.
-    private static let leastBytes = 10
+    private static let minRequestBytes = 10
 
     init(limit: @escaping (Int16) -> Int) {
         self.limit = limit
@@ -24,7 +24,7 @@ struct KafkaFrames {
     var missingBytes: Int { size.map { $0 - frame.readableBytes } ?? 0 }
 
     /// Whether a request's size is known, and it waits to be admitted.
-    var isWaiting: Bool { size == nil && frame.readableBytes == Self.startBytes }
+    var isWaiting: Bool { size == nil && frame.readableBytes == Self.prefixBytes }
 
     /// Consumes `received` until a request is complete, and returns it without its size prefix.
     ///
@@ -34,8 +34,8 @@ struct KafkaFrames {
         -> ByteBuffer?
     {
         if size == nil {
-            take(Self.startBytes, from: &received)
-            guard frame.readableBytes == Self.startBytes else { return nil }
+            take(Self.prefixBytes, from: &received)
+            guard frame.readableBytes == Self.prefixBytes else { return nil }
             try begin(admit)
         }
         guard let size else { return nil }
@@ -51,7 +51,7 @@ struct KafkaFrames {
     private mutating func begin(_ admit: (Int) -> Bool) throws(Failure) {
         let length = Int(frame.getInteger(at: 0, as: Int32.self) ?? 0)
         let key = frame.getInteger(at: 4, as: Int16.self) ?? -1
-        guard length >= Self.leastBytes else {
+        guard length >= Self.minRequestBytes else {
             throw Failure(.invalidRequest, "invalid request size of \(length) bytes")
         }
         let limit = limit(key)

@@ -16,8 +16,8 @@ struct KafkaMetadata: Sendable {
     let topics: KafkaTopics?
 
     /// How long a request for all topics waits for a starting broker to be unfenced.
-    private static let patience = Duration.seconds(3)
-    private static let pause = Duration.milliseconds(20)
+    private static let unfenceTimeout = Duration.seconds(3)
+    private static let pollInterval = Duration.milliseconds(20)
 
     func metadata(
         _ request: Kafka.Metadata.Request, _ context: KafkaContext
@@ -31,16 +31,16 @@ struct KafkaMetadata: Sendable {
             version == 0 && request.topics == []
             ? nil : named?.withoutRepetition { $0.name ?? $0.topicID.description }
         let visibility = service.visibility(for: caller)
-        var refusals: [String: Failure] = [:]
-        if let topics, request.allowAutoTopicCreation, !service.standing().isFenced {
+        var failures: [String: Failure] = [:]
+        if let topics, request.allowAutoTopicCreation, !service.brokerStatus().isFenced {
             let names = (wanted ?? []).filter { $0.topicID == .zero }.compactMap(\.name)
-            refusals = await topics.make(
+            failures = await topics.autoCreate(
                 visibility.filter(names) { .topic($0) },
                 for: caller)
         }
         // A fenced broker may only have metadata from before its restart, and consumers with a pattern subscription
         // would drop all newer topics.
-        if wanted == nil { await untilInPlace() }
+        if wanted == nil { await waitUntilUnfenced() }
         let image = service.metadata.current
         var response = Response(
             brokers: image.servingBrokers(for: caller).map {
@@ -48,7 +48,7 @@ struct KafkaMetadata: Sendable {
             }, clusterID: service.clusterID)
         response.controllerID = service.adminBroker?.rawValue ?? -1
         if let wanted {
-            response.topics = wanted.map { describe($0, in: image, refusals, for: caller) }
+            response.topics = wanted.map { describe($0, in: image, failures, for: caller) }
         } else {
             response.topics = service.visibleTopics(in: image, for: caller).map {
                 Response.Topic($0, in: image)
@@ -66,16 +66,16 @@ struct KafkaMetadata: Sendable {
         return response
     }
 
-    private func untilInPlace() async {
-        let deadline = SystemClock.now + Self.patience
-        while service.standing().isFenced, SystemClock.now < deadline, !Task.isCancelled {
-            try? await Task.sleep(for: Self.pause)
+    private func waitUntilUnfenced() async {
+        let deadline = SystemClock.now + Self.unfenceTimeout
+        while service.brokerStatus().isFenced, SystemClock.now < deadline, !Task.isCancelled {
+            try? await Task.sleep(for: Self.pollInterval)
         }
     }
 
     private func describe(
         _ wanted: Kafka.Metadata.Request.Topic, in image: MetadataImage,
-        _ refusals: [String: Failure], for caller: Caller
+        _ failures: [String: Failure], for caller: Caller
     ) -> Kafka.Metadata.Response.Topic {
         do throws(Failure) {
             let reference = TopicReference(name: wanted.name ?? "", id: wanted.topicID)
@@ -87,12 +87,12 @@ struct KafkaMetadata: Sendable {
                 error: error.kafkaCode, name: wanted.name, topicID: wanted.topicID)
         }
         var topic = Response.Topic(name: wanted.name, topicID: wanted.topicID)
-        if service.standing().isFenced {
+        if service.brokerStatus().isFenced {
             // A fenced broker's metadata may be stale, so the client gets a retriable error.
             topic.error = .leaderNotAvailable
         } else if let name = wanted.name {
             topic.error =
-                refusals[name].map { $0.isRetriable ? .leaderNotAvailable : $0.kafkaCode }
+                failures[name].map { $0.isRetriable ? .leaderNotAvailable : $0.kafkaCode }
                 ?? Self.error(ofUnknown: name)
         } else {
             topic.error = .unknownTopicID

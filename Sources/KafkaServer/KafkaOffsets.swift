@@ -1,7 +1,6 @@
 import BrokerServices
 import Essentials
 import KafkaWire
-import NIOCore
 import NodeCore
 import Replicas
 
@@ -20,10 +19,10 @@ struct KafkaOffsets: Sendable {
             topic.partitions.compactMap { partition -> OffsetRequest? in
                 let name = PartitionName(topic: topic.name, partition: partition.partition)
                 guard !repeated.contains(name),
-                    let place = KafkaPlace(partition.timestamp, version: version)
+                    let spec = KafkaOffsetSpec(partition.timestamp, version: version)
                 else { return nil }
                 return OffsetRequest(
-                    partition: name, query: place.query,
+                    partition: name, query: spec.query,
                     currentLeaderEpoch: LeaderEpoch(known: partition.currentLeaderEpoch),
                     isolation: ReadIsolation(kafka: request.isolationLevel))
             }
@@ -36,28 +35,28 @@ struct KafkaOffsets: Sendable {
                     Response.Topic(
                         name: topic.name,
                         partitions: topic.partitions.map { partition in
-                            var answer = Response.Topic.Partition(partition: partition.partition)
+                            var entry = Response.Topic.Partition(partition: partition.partition)
                             let name = PartitionName(
                                 topic: topic.name, partition: partition.partition)
                             guard !repeated.contains(name) else {
-                                answer.error = .invalidRequest
-                                return answer
+                                entry.error = .invalidRequest
+                                return entry
                             }
-                            guard let place = KafkaPlace(partition.timestamp, version: version)
+                            guard let spec = KafkaOffsetSpec(partition.timestamp, version: version)
                             else {
-                                answer.error = .unsupportedVersion
-                                return answer
+                                entry.error = .unsupportedVersion
+                                return entry
                             }
                             switch outcomes.next() {
-                            case .success? where place == .remote: break
+                            case .success? where spec == .remote: break
                             case .success(let outcome)?:
-                                answer.offset = outcome.offset?.rawValue ?? -1
-                                answer.timestamp = outcome.timestamp ?? -1
-                                answer.leaderEpoch = outcome.leaderEpoch.rawValue
-                            case .failure(let failure)?: answer.error = failure.kafkaCode
-                            case nil: answer.error = .requestTimedOut
+                                entry.offset = outcome.offset?.rawValue ?? -1
+                                entry.timestamp = outcome.timestamp ?? -1
+                                entry.leaderEpoch = outcome.leaderEpoch.rawValue
+                            case .failure(let failure)?: entry.error = failure.kafkaCode
+                            case nil: entry.error = .requestTimedOut
                             }
-                            return answer
+                            return entry
                         })
                 }
                 call.respond(Response(topics: topics))
@@ -85,15 +84,15 @@ struct KafkaOffsets: Sendable {
                     Response.Topic(
                         name: topic.name,
                         partitions: topic.partitions.map { partition in
-                            var answer = Response.Topic.Partition(partition: partition.partition)
+                            var entry = Response.Topic.Partition(partition: partition.partition)
                             switch outcomes.next() {
                             case .success(let end)?:
-                                answer.leaderEpoch = end.epoch.rawValue
-                                answer.endOffset = end.offset.rawValue
-                            case .failure(let failure)?: answer.error = failure.kafkaCode
-                            case nil: answer.error = .requestTimedOut
+                                entry.leaderEpoch = end.epoch.rawValue
+                                entry.endOffset = end.offset.rawValue
+                            case .failure(let failure)?: entry.error = failure.kafkaCode
+                            case nil: entry.error = .requestTimedOut
                             }
-                            return answer
+                            return entry
                         })
                 }
                 call.respond(Response(topics: topics))
@@ -130,7 +129,7 @@ extension ReadIsolation {
 }
 
 /// The target of a `ListOffsets` lookup: a timestamp, or a negative sentinel value.
-private enum KafkaPlace: Equatable {
+private enum KafkaOffsetSpec: Equatable {
     case local(OffsetQuery)
     /// The latest tiered offset (KIP-1005), which never exists, since Millrace has no tiered storage.
     case remote
@@ -141,7 +140,7 @@ private enum KafkaPlace: Equatable {
         case 0...: self = .local(.timestamp(timestamp))
         case -1: self = .local(.latest)
         case -2: self = .local(.earliest)
-        case -3 where version >= 7: self = .local(.newest)
+        case -3 where version >= 7: self = .local(.maxTimestamp)
         // The earliest local offset; all records are local.
         case -4 where version >= 8: self = .local(.earliest)
         case -5 where version >= 9: self = .remote

@@ -24,17 +24,17 @@ struct KafkaProduce: Sendable {
         case 1: acks = .leader
         default:
             let failure = Failure(.invalidRequiredAcks, "acks can be 0, 1 or all")
-            return answer(request, call) { _ in .failure(failure) }
+            return respond(request, call) { _ in .failure(failure) }
         }
         // X4: the id is authorized for each partition, so bound its length. An overlong id stays invalid.
-        let terms = WriteTerms(
+        let options = AppendOptions(
             transactionalID: request.transactionalID?.shortened, addsPartition: call.version >= 12)
         let requests = request.topics.flatMap { topic in
             topic.partitions.map { partition in
                 ProduceRequest(
                     partition: PartitionName(topic: topic.name, partition: partition.partition),
                     batches: partition.records ?? ByteBuffer(), acks: acks,
-                    timeout: .milliseconds(max(0, request.timeoutMilliseconds)), terms: terms)
+                    timeout: .milliseconds(max(0, request.timeoutMilliseconds)), options: options)
             }
         }
         // Do not retain the batches while waiting for replication.
@@ -44,17 +44,17 @@ struct KafkaProduce: Sendable {
             requests, batchSize: Self.partitionsPerBatch,
             call.forService { result in
                 let outcomes = (try? result.get()) ?? []
-                guard acks == .none else { return answer(head, call) { outcomes[$0] } }
+                guard acks == .none else { return respond(head, call) { outcomes[$0] } }
                 for case .failure(let error) in outcomes {
                     // With acks=0, closing the connection is the only way to make the client refresh its metadata.
-                    return call.hangUp(because: "\(error)")
+                    return call.disconnect(reason: "\(error)")
                 }
                 call.endWithoutResponse()
             })
     }
 
     /// - Parameter outcome: returns a partition's result by its index across all topics.
-    private func answer(
+    private func respond(
         _ request: Kafka.Produce.Request, _ call: KafkaCall<Kafka.Produce>,
         _ outcome: (Int) -> Result<ProduceOutcome, Failure>
     ) {
@@ -106,7 +106,7 @@ extension Kafka.Produce.Response.Topic.Partition {
             error = failure.kafkaCode
             errorMessage = failure.message
             // The client fails these records, and learns that the others in the batch are valid.
-            recordErrors = failure.refusedRecords.map { RecordError(batchIndex: $0) }
+            recordErrors = failure.rejectedRecords.map { RecordError(batchIndex: $0) }
             baseOffset = -1
             // Without it the Java producer retries until its timeout, instead of bumping its epoch.
             if failure.code == .unknownProducerID { logStartOffset = 0 }

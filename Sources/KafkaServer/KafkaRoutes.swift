@@ -27,7 +27,9 @@ package struct KafkaRoutes: Sendable {
     }
 
     /// Creates routes for all APIs.
-    package init(_ services: Services, spread: MetadataSpread, configuration: NodeConfiguration) {
+    package init(
+        _ services: Services, spread: MetadataPropagation, configuration: NodeConfiguration
+    ) {
         let metadata = services.metadata.metadata
         let admin = KafkaAdmin(services: services, spread: spread, configuration: configuration)
         let topics = KafkaTopics(metadata: metadata, admin: admin)
@@ -42,8 +44,8 @@ package struct KafkaRoutes: Sendable {
             KafkaCoordinators(groups: services.groups, transactions: services.transactions),
             KafkaGroups(groups: services.groups, transactions: services.transactions),
             KafkaTransactions(transactions: services.transactions, partitions: services.partitions),
-            KafkaShareGroups(service: services.queues),
-            KafkaSignIn.Handler(),
+            KafkaShareGroups(service: services.shareGroups),
+            KafkaAuthentication.Handler(),
             KafkaVersions(image: { metadata.current }),
         ])
         let missing = KafkaAPITable.entries.filter { routes[$0.key] == nil }.map(\.name)
@@ -128,7 +130,7 @@ struct KafkaRoute: Sendable {
         static let large = Self(maxRequestBytes: Router.partitionList)
         static let produce = Self(maxRequestBytes: .max, isPipelined: true, usesConnection: true)
         static let fetch = Self(maxRequestBytes: Router.partitionList, usesConnection: true)
-        static let sasl = Self(maxRequestBytes: KafkaSignIn.maxRequestBytes)
+        static let sasl = Self(maxRequestBytes: KafkaAuthentication.maxRequestBytes)
     }
 
     let name: String

@@ -14,17 +14,17 @@ struct KafkaTopics: Sendable {
     let admin: KafkaAdmin
 
     /// The maximum number of topics that one request creates automatically.
-    private static let mostAtOnce = 100
+    private static let maxAutoCreations = 100
 
     func createTopics(
         _ request: Kafka.CreateTopics.Request, _ context: KafkaContext
     ) async -> Kafka.CreateTopics.Response {
         var response = Kafka.CreateTopics.Response()
-        if let refusal = Failure(partitionsInRequest: partitionCount(of: request)) {
+        if let limitError = Failure(partitionsInRequest: partitionCount(of: request)) {
             response.topics = request.topics.map { topic in
-                var answer = Kafka.CreateTopics.Response.Topic(name: topic.name, configs: [])
-                (answer.error, answer.errorMessage) = refusal.kafkaAnswer
-                return answer
+                var entry = Kafka.CreateTopics.Response.Topic(name: topic.name, configs: [])
+                (entry.error, entry.errorMessage) = limitError.kafkaError
+                return entry
             }
             return response
         }
@@ -34,7 +34,7 @@ struct KafkaTopics: Sendable {
                 await create(topic, validateOnly: request.validateOnly, for: context.caller))
         }
         guard !request.validateOnly else { return response }
-        await admin.spread.untilAllKnow()
+        await admin.spread.waitForAllBrokers()
         guard context.version >= 5 else { return response }
         for index in response.topics.indices where response.topics[index].error == nil {
             await addConfigs(to: &response.topics[index], for: context.caller)
@@ -55,17 +55,17 @@ struct KafkaTopics: Sendable {
     private func create(
         _ topic: Kafka.CreateTopics.Request.Topic, validateOnly: Bool, for caller: Caller
     ) async -> Kafka.CreateTopics.Response.Topic {
-        var answer = Kafka.CreateTopics.Response.Topic(name: topic.name, configs: [])
+        var entry = Kafka.CreateTopics.Response.Topic(name: topic.name, configs: [])
         do {
-            let made = try await admin.services.cluster.createTopic(
+            let created = try await admin.services.cluster.createTopic(
                 try NewTopic(topic), validateOnly: validateOnly, for: caller)
-            answer.topicID = TopicID(made.topicID) ?? .zero
-            answer.partitionCount = made.partitions
-            answer.replicationFactor = Int16(clamping: made.replicationFactor)
+            entry.topicID = TopicID(created.topicID) ?? .zero
+            entry.partitionCount = created.partitions
+            entry.replicationFactor = Int16(clamping: created.replicationFactor)
         } catch {
-            (answer.error, answer.errorMessage) = Failure(error).kafkaAnswer
+            (entry.error, entry.errorMessage) = Failure(error).kafkaError
         }
-        return answer
+        return entry
     }
 
     /// Adds a new topic's configs to its result, or the error that prevented reading them.
@@ -87,24 +87,24 @@ struct KafkaTopics: Sendable {
     /// Creates the missing topics with the cluster's defaults, and returns the failures by topic name.
     ///
     /// Internal topics are skipped: brokers create them on demand, with their own settings.
-    func make(_ names: [String], for caller: Caller) async -> [String: Failure] {
-        var refusals: [String: Failure] = [:]
+    func autoCreate(_ names: [String], for caller: Caller) async -> [String: Failure] {
+        var failures: [String: Failure] = [:]
         let image = metadata.current
         let missing = names.filter { image.topic(named: $0) == nil && !InternalTopics.contains($0) }
-            .prefix(Self.mostAtOnce)
+            .prefix(Self.maxAutoCreations)
         for name in missing {
             do {
                 try await admin.services.cluster.createTopicAutomatically(name, for: caller)
             } catch {
                 let failure = Failure(error)
                 // Another client may have created it concurrently.
-                if failure.code != .topicAlreadyExists { refusals[name] = failure }
+                if failure.code != .topicAlreadyExists { failures[name] = failure }
                 // Without a controller the others would fail too, each after several seconds.
                 if failure.isRetriable { break }
             }
         }
-        if refusals.count < missing.count { await admin.spread.untilAllKnow() }
-        return refusals
+        if failures.count < missing.count { await admin.spread.waitForAllBrokers() }
+        return failures
     }
 }
 
@@ -123,7 +123,7 @@ extension NewTopic {
     /// - Throws: for invalid counts, including 0, which means the default in `NewTopic` (Kafka uses -1).
     fileprivate init(_ topic: Kafka.CreateTopics.Request.Topic) throws(Failure) {
         self.init(name: topic.name)
-        for config in topic.configs where !KafkaConfig.isNeedless(config.name, config.value) {
+        for config in topic.configs where !KafkaConfig.isIgnored(config.name, config.value) {
             configs[config.name] = config.value
         }
         if topic.assignments.isEmpty {

@@ -6,9 +6,7 @@ import Groups
 import HashTreeCollections
 import KafkaWire
 import Metadata
-import NIOCore
 import NodeCore
-import RPC
 import Transactions
 
 /// Handles producer ids and both versions of Kafka's transaction protocol.
@@ -22,13 +20,13 @@ struct KafkaTransactions: Sendable {
     func addOffsetsToTxn(
         _ request: Kafka.AddOffsetsToTxn.Request, for call: KafkaCall<Kafka.AddOffsetsToTxn>
     ) {
-        let answered: ServiceCall<TransactionAnswer> = call.forService { result in
+        let serviceCall: ServiceCall<TransactionResponse> = call.forService { result in
             call.respond(.init(error: result.code(knowsFencing: call.version >= 2)))
         }
         transactions.add(
             group: request.groupID,
             by: ProducerEpoch(id: request.producerID, epoch: request.producerEpoch),
-            for: request.transactionalID, answered)
+            for: request.transactionalID, serviceCall)
     }
 
     // MARK: Producers
@@ -36,7 +34,7 @@ struct KafkaTransactions: Sendable {
     func initProducerId(
         _ request: Kafka.InitProducerId.Request, for call: KafkaCall<Kafka.InitProducerId>
     ) {
-        let answered: ServiceCall<ProducerEpoch> = call.forService { result in
+        let serviceCall: ServiceCall<ProducerEpoch> = call.forService { result in
             let producer = try? result.get()
             call.respond(
                 .init(
@@ -49,14 +47,14 @@ struct KafkaTransactions: Sendable {
                 id, timeout: .milliseconds(request.transactionTimeoutMilliseconds),
                 resuming: request.producerID < 0 || request.producerEpoch < 0
                     ? nil : ProducerEpoch(id: request.producerID, epoch: request.producerEpoch),
-                answered.converting { $0.producer })
+                serviceCall.converting { $0.producer })
         }
         Task {
             do {
-                let id = try await transactions.newProducerID(for: answered.caller)
-                answered.succeed(ProducerEpoch(id: id, epoch: 0))
+                let id = try await transactions.newProducerID(for: serviceCall.caller)
+                serviceCall.succeed(ProducerEpoch(id: id, epoch: 0))
             } catch {
-                answered.fail(Failure(error))
+                serviceCall.fail(Failure(error))
             }
         }
     }
@@ -67,17 +65,17 @@ struct KafkaTransactions: Sendable {
         typealias Response = Kafka.AddPartitionsToTxn.Response
         let image = partitions.metadata.current
         var added: [Participant] = []
-        let refusals = request.topics.map { topic -> [ErrorCode?] in
+        let errors = request.topics.map { topic -> [ErrorCode?] in
             let found = image.topic(named: topic.name)
-            var refusal: ErrorCode? =
+            var topicError: ErrorCode? =
                 InternalTopics.contains(topic.name) ? .topicAuthorizationFailed : nil
             do throws(Failure) {
                 try partitions.authorize(ProduceRequest.self, on: topic.name, of: call.caller)
             } catch {
-                refusal = error.kafkaCode
+                topicError = error.kafkaCode
             }
             return topic.partitions.map { number in
-                if let refusal { return refusal }
+                if let topicError { return topicError }
                 guard let found, found.partitions[checked: number] != nil else {
                     return .unknownTopicOrPartition
                 }
@@ -88,16 +86,16 @@ struct KafkaTransactions: Sendable {
         let respond = { (others: ErrorCode?) in
             call.respond(
                 Response(
-                    topics: zip(request.topics, refusals).map { topic, refusals in
+                    topics: zip(request.topics, errors).map { topic, errors in
                         Response.Topic(
                             name: topic.name,
-                            partitions: zip(topic.partitions, refusals).map {
+                            partitions: zip(topic.partitions, errors).map {
                                 Response.Topic.Partition(partition: $0, error: $1 ?? others)
                             })
                     }))
         }
         // All are added, or none.
-        guard !added.isEmpty, refusals.joined().allSatisfy({ $0 == nil }) else {
+        guard !added.isEmpty, errors.joined().allSatisfy({ $0 == nil }) else {
             return respond(.operationNotAttempted)
         }
         transactions.perform(
@@ -107,7 +105,7 @@ struct KafkaTransactions: Sendable {
     }
 
     func endTxn(_ request: Kafka.EndTxn.Request, for call: KafkaCall<Kafka.EndTxn>) {
-        let answered: ServiceCall<TransactionAnswer> = call.forService { result in
+        let serviceCall: ServiceCall<TransactionResponse> = call.forService { result in
             let next = try? result.get().producer
             call.respond(
                 .init(
@@ -119,10 +117,10 @@ struct KafkaTransactions: Sendable {
             ProducerEpoch(id: request.producerID, epoch: request.producerEpoch)
         )
         if call.version >= 5 {
-            transactions.end(id, commits: request.committed, by: producer, answered)
+            transactions.end(id, commits: request.committed, by: producer, serviceCall)
         } else {
             transactions.perform(
-                .endInSameEpoch(commits: request.committed, by: producer), for: id, answered)
+                .endInSameEpoch(commits: request.committed, by: producer), for: id, serviceCall)
         }
     }
 
@@ -143,7 +141,7 @@ struct KafkaTransactions: Sendable {
             return call.respond(.init(error: error.kafkaCode))
         }
         let visibility = transactions.visibility(for: call.caller)
-        let answered: ServiceCall<[Listed]> = call.forService { result in
+        let serviceCall: ServiceCall<[Listed]> = call.forService { result in
             call.respond(
                 .init(
                     error: result.code(),
@@ -153,7 +151,7 @@ struct KafkaTransactions: Sendable {
                             && pattern?.matches($0.transactionalID) != false
                     }))
         }
-        transactions.coordinators.readLocal(answered) { state in
+        transactions.coordinators.readLocal(serviceCall) { state in
             let now = state.log.time.wallClock
             return state.coordinator.transactions.compactMap { id, transaction in
                 guard states.isEmpty || states.contains(transaction.stateName),
@@ -175,10 +173,10 @@ struct KafkaTransactions: Sendable {
     ) {
         typealias Described = Kafka.DescribeTransactions.Response.Transaction
         let image = partitions.metadata.current
-        let answered: ServiceCall<[Described]> = call.forService {
+        let serviceCall: ServiceCall<[Described]> = call.forService {
             call.respond(.init(transactionStates: (try? $0.get()) ?? []))
         }
-        answered.gather(request.transactionalIDs.withoutRepetition { $0 }) { id, part in
+        serviceCall.gather(request.transactionalIDs.withoutRepetition { $0 }) { id, part in
             let found: ServiceCall<Transaction> = part.part { result in
                 guard case .success(let known) = result else {
                     return part.succeed([Described(error: result.code(), transactionalID: id)])
@@ -218,22 +216,22 @@ struct KafkaTransactions: Sendable {
             requests,
             call.forService { result in
                 var rest = ((try? result.get()) ?? [])[...]
-                let answers = topics.map { topic in
+                let results = topics.map { topic in
                     Topic(
                         name: topic.name,
                         partitions: topic.numbers.map { number in
-                            var answer = Topic.Partition(partition: number)
+                            var entry = Topic.Partition(partition: number)
                             switch rest.popFirst() {
                             case .success(let known)?:
-                                answer.activeProducers = known.map(Topic.Partition.Producer.init)
+                                entry.activeProducers = known.map(Topic.Partition.Producer.init)
                             case .failure(let error)?:
-                                (answer.error, answer.errorMessage) = error.kafkaAnswer
+                                (entry.error, entry.errorMessage) = error.kafkaError
                             case nil: break
                             }
-                            return answer
+                            return entry
                         })
                 }
-                call.respond(.init(topics: answers))
+                call.respond(.init(topics: results))
             })
     }
 }

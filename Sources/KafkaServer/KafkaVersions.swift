@@ -25,13 +25,14 @@ struct KafkaVersions: Sendable {
     }
 
     /// Returns the ending for an unsupported request: a disconnect, or for `ApiVersions` a version 0 error response.
-    static func refusal(of header: KafkaRequestHeader, route: KafkaRoute?) -> KafkaExchange.Ending {
+    static func rejection(of header: KafkaRequestHeader, route: KafkaRoute?) -> KafkaExchange.Ending
+    {
         guard header.apiKey == Kafka.ApiVersions.key else {
             let name = route?.name ?? "API \(header.apiKey)"
-            return .hangUp(reason: "version \(header.version) of \(name) is not supported")
+            return .disconnect(reason: "version \(header.version) of \(name) is not supported")
         }
         let response = Kafka.ApiVersions.Response(error: .unsupportedVersion, apiKeys: own)
-        return .answer(
+        return .response(
             Kafka.ApiVersions.frame(response, version: 0, correlationID: header.correlationID),
             owners: [])
     }

@@ -12,7 +12,7 @@ package struct KafkaWriter {
     }
 
     /// Smaller records are copied, which is cheaper than a separate buffer.
-    private static let leastInsertion = 1024
+    private static let minInsertionBytes = 1024
 
     package let version: Int16
     private let isFlexible: Bool
@@ -36,15 +36,15 @@ package struct KafkaWriter {
     package consuming func finish() -> [ByteBuffer] {
         let inserted = insertions.reduce(0) { $0 + $1.records.readableBytes }
         buffer.setInteger(Int32(clamping: buffer.readableBytes - 4 + inserted), at: 0)
-        var pieces: [ByteBuffer] = []
+        var buffers: [ByteBuffer] = []
         for insertion in insertions {
-            if let piece = buffer.readSlice(length: insertion.index - buffer.readerIndex) {
-                pieces.append(piece)
+            if let slice = buffer.readSlice(length: insertion.index - buffer.readerIndex) {
+                buffers.append(slice)
             }
-            pieces.append(insertion.records)
+            buffers.append(insertion.records)
         }
-        if buffer.readableBytes > 0 { pieces.append(buffer) }
-        return pieces
+        if buffer.readableBytes > 0 { buffers.append(buffer) }
+        return buffers
     }
 
     // MARK: Single values
@@ -92,7 +92,7 @@ package struct KafkaWriter {
     package mutating func nullableRecords(_ value: ByteBuffer?) {
         length(value?.readableBytes, Int32.self)
         guard let value else { return }
-        if value.readableBytes < Self.leastInsertion {
+        if value.readableBytes < Self.minInsertionBytes {
             buffer.writeImmutableBuffer(value)
         } else {
             insertions.append(Insertion(index: buffer.writerIndex, records: value))

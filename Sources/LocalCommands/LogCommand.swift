@@ -34,29 +34,29 @@ struct LogDumpCommand: ParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() throws {
-        var isSound = true
+        var isValid = true
         for file in files {
             // Check this first, or a mistyped name would be reported as an unrecognized file type.
             guard access(file, F_OK) == 0 else {
-                isSound = false
-                finding(file, systemMessage(errno))
+                isValid = false
+                reportProblem(file, systemMessage(errno))
                 continue
             }
             do throws(LogError) {
                 if file.hasSuffix(".log") {
-                    if try !dump(file) { isSound = false }
+                    if try !dump(file) { isValid = false }
                 } else {
                     try dumpIndex(file)
                 }
             } catch {
-                isSound = false
-                finding(file, "\(error)")
+                isValid = false
+                reportProblem(file, "\(error)")
             }
         }
-        if !isSound { throw ExitCode(1) }
+        if !isValid { throw ExitCode(1) }
     }
 
-    private func finding(_ file: String, _ problem: String) {
+    private func reportProblem(_ file: String, _ problem: String) {
         show(.object([("file", .string(file)), ("problem", .string(problem))])) {
             "\(file): \(problem)"
         }
@@ -71,15 +71,15 @@ struct LogDumpCommand: ParsableCommand {
 
     /// Dumps a segment, and returns whether it is valid.
     private func dump(_ file: String) throws(LogError) -> Bool {
-        var isSound = true
+        var isValid = true
         var reader = try SegmentFileReader(file)
         var expected: Offset?
         if !verify, output.output == .text { print(file) }
         while let batch = try reader.next() {
             if !verify { show(batch) }
             if let expected, batch.header.baseOffset < expected {
-                isSound = false
-                finding(file, "offset \(batch.header.baseOffset) follows \(expected + -1)")
+                isValid = false
+                reportProblem(file, "offset \(batch.header.baseOffset) follows \(expected + -1)")
             }
             expected = batch.header.nextOffset
             guard verify || records else { continue }
@@ -89,8 +89,8 @@ struct LogDumpCommand: ParsableCommand {
                     if self.records, !verify { show(record) }
                 }
             } catch {
-                isSound = false
-                finding(file, "byte \(batch.position): \(error)")
+                isValid = false
+                reportProblem(file, "byte \(batch.position): \(error)")
             }
         }
         if index {
@@ -101,7 +101,7 @@ struct LogDumpCommand: ParsableCommand {
                 if size != nil { try dumpIndex(path) }
             }
         }
-        return isSound
+        return isValid
     }
 
     private func show(_ batch: SegmentFileReader.Batch) {

@@ -83,10 +83,10 @@ struct MetadataDumpCommand: AsyncParsableCommand {
         var next = fromOffset
         var end: Int64?
         while true {
-            let part = try await admin.dumpMetadata(from: next)
-            let limit = end ?? part.highWatermark
+            let page = try await admin.dumpMetadata(from: next)
+            let limit = end ?? page.highWatermark
             end = limit
-            for record in part.records where record.offset < limit {
+            for record in page.records where record.offset < limit {
                 try printer.print(
                     DumpedRecord(
                         offset: record.offset, epoch: record.epoch, timestamp: record.timestamp,
@@ -94,10 +94,10 @@ struct MetadataDumpCommand: AsyncParsableCommand {
             }
             try printer.flush()
             // Stop if the response does not advance the offset, to avoid an endless loop.
-            guard part.nextOffset < limit, part.nextOffset > next ?? -1, !printer.isBroken else {
+            guard page.nextOffset < limit, page.nextOffset > next ?? -1, !printer.isBroken else {
                 return
             }
-            next = part.nextOffset
+            next = page.nextOffset
         }
     }
 }
@@ -118,7 +118,7 @@ struct RecordPrinter {
     private let format: OutputFormat
     /// The file name to prefix each line with when several files are dumped.
     var file: String?
-    private var sink = ByteSink(1)
+    private var sink = BufferedOutput(1)
 
     init(_ format: OutputFormat) {
         self.format = format
@@ -132,7 +132,7 @@ struct RecordPrinter {
             let prefix = file.map { "\($0): " } ?? ""
             try sink.write(
                 "\(prefix)\(record.offset)  \(record.epoch)  "
-                    + "\(ClockText.timestamp(record.timestamp))  \(record.type)  "
+                    + "\(TimeFormat.timestamp(record.timestamp))  \(record.type)  "
                     + "\(record.value)\n")
         case .json:
             let start: [(name: String, value: JSONValue)] =

@@ -2,7 +2,6 @@ import ArgumentParser
 import CommandSupport
 import Configuration
 import Essentials
-import Millrace
 import Quorum
 import Storage
 
@@ -32,7 +31,8 @@ struct StorageAcceptQuorumCommand: AsyncParsableCommand {
         let properties = try MetaProperties.check(directory, nodeID: configuration.nodeID)
         guard configuration.role == .broker else {
             do {
-                try ControllerDisk.waive(in: directory, clusterID: properties.clusterID)
+                try ControllerDisk.enableUnsafeRecovery(
+                    in: directory, clusterID: properties.clusterID)
             } catch {
                 throw CommandFailure("\(error)")
             }
@@ -43,7 +43,7 @@ struct StorageAcceptQuorumCommand: AsyncParsableCommand {
         }
         let moved: [String]
         do throws(LogError) {
-            moved = try ObserverCopy.setAside(
+            moved = try ObserverCopy.quarantine(
                 in: directory, logDirectories: configuration.logDirectories,
                 timestamp: SystemClock.unixMilliseconds)
         } catch {

@@ -35,10 +35,10 @@ struct StorageInfoCommand: AsyncParsableCommand {
             let line = properties.map {
                 "cluster \($0.clusterID), node \($0.nodeID), directory \($0.directoryID)"
             }
-            let lack =
+            let problem =
                 MetaProperties.logs(in: directory).isEmpty
                 ? "not formatted" : "has logs, but no \(MetaProperties.fileName)"
-            return "\(directory): \(line ?? lack)"
+            return "\(directory): \(line ?? problem)"
         }
         let json = found.map { directory, properties in
             JSONValue.object([

@@ -64,12 +64,12 @@ struct StorageFormatCommand: AsyncParsableCommand {
             throw ValidationError(
                 "--cluster-id must be 1 to 64 letters, digits, dots, dashes or underscores.")
         }
-        guard beginnings <= 1 else {
+        guard bootstrapOptionCount <= 1 else {
             throw ValidationError(
                 "Specify only one of --standalone, --initial-controllers and --no-initial-controllers."
             )
         }
-        if let initialControllers { _ = try FirstMetadata.parseVoters(initialControllers) }
+        if let initialControllers { _ = try BootstrapMetadata.parseVoters(initialControllers) }
         if let directoryID, (DirectoryID(directoryID) ?? .zero) == .zero {
             throw ValidationError(
                 "'\(directoryID)' is not a directory ID; generate one with `millrace storage random-id`."
@@ -89,7 +89,7 @@ struct StorageFormatCommand: AsyncParsableCommand {
     }
 
     /// The number of quorum bootstrap options that were given.
-    private var beginnings: Int {
+    private var bootstrapOptionCount: Int {
         (standalone ? 1 : 0) + (initialControllers == nil ? 0 : 1) + (noInitialControllers ? 1 : 0)
     }
 
@@ -111,19 +111,20 @@ struct StorageFormatCommand: AsyncParsableCommand {
         for (directory, properties) in found {
             let isMetadata = directory == configuration.metadataLogDirectory
             if let properties {
-                if isMetadata, let wanted = plan.directory, wanted != properties.directoryID {
+                if isMetadata, let expectedID = plan.directory, expectedID != properties.directoryID
+                {
                     throw CommandFailure(
                         "\(directory) is formatted with directory ID \(properties.directoryID), not"
-                            + " \(wanted); nothing was changed")
+                            + " \(expectedID); nothing was changed")
                 }
                 print("\(directory) was already formatted")
                 continue
             }
             let id = isMetadata ? plan.directory ?? .random() : .random()
             if isMetadata, configuration.role == .controller {
-                try refuseOldMetadata(in: directory)
+                try checkNoExistingMetadata(in: directory)
                 // Write the metadata first, because a directory with meta.properties counts as formatted.
-                try plan.first(configuration, id).write(to: directory)
+                try plan.bootstrapMetadata(configuration, id).write(to: directory)
             }
             try MetaProperties(
                 clusterID: cluster.id, nodeID: configuration.nodeID, directoryID: id
@@ -139,25 +140,25 @@ struct StorageFormatCommand: AsyncParsableCommand {
     private struct Plan {
         /// The required ID of the metadata log directory, or `nil` for any.
         var directory: DirectoryID?
-        var first: (NodeConfiguration, DirectoryID) throws -> FirstMetadata
+        var bootstrapMetadata: (NodeConfiguration, DirectoryID) throws -> BootstrapMetadata
     }
 
     private func plan(for configuration: NodeConfiguration) throws -> Plan {
         let directory = directoryID.flatMap { DirectoryID($0) }
         guard configuration.role == .controller else {
-            guard beginnings == 0, directoryID == nil, metadataVersion == nil else {
+            guard bootstrapOptionCount == 0, directoryID == nil, metadataVersion == nil else {
                 throw ValidationError(
                     "Node \(configuration.nodeID) is a broker, so the controller options do not apply: remove"
                         + " --standalone, --initial-controllers, --no-initial-controllers,"
                         + " --directory-id and --metadata-version.")
             }
-            return Plan(directory: nil) { _, _ in FirstMetadata() }
+            return Plan(directory: nil) { _, _ in BootstrapMetadata() }
         }
         let level = metadataVersion ?? MetadataFeatures.supported.upperBound
         if standalone {
             return Plan(directory: directory) { configuration, id in
                 let listener = configuration.advertisedListener
-                return FirstMetadata(
+                return BootstrapMetadata(
                     voters: VoterSet([
                         Voter(
                             id: configuration.nodeID, directory: id, host: listener.host,
@@ -165,14 +166,16 @@ struct StorageFormatCommand: AsyncParsableCommand {
                     ]), level: level)
             }
         }
-        if noInitialControllers { return Plan(directory: directory) { _, _ in FirstMetadata() } }
+        if noInitialControllers {
+            return Plan(directory: directory) { _, _ in BootstrapMetadata() }
+        }
         guard let initialControllers else {
             throw ValidationError(
                 "Specify how controller \(configuration.nodeID) joins the quorum: --standalone for"
                     + " the first controller of a new cluster, --initial-controllers for a new cluster with"
                     + " several, or --no-initial-controllers to join an existing cluster.")
         }
-        let voters = try FirstMetadata.parseVoters(initialControllers)
+        let voters = try BootstrapMetadata.parseVoters(initialControllers)
         guard let own = voters.voters.first(where: { $0.id == configuration.nodeID }) else {
             throw ValidationError(
                 "--initial-controllers does not list this controller, node \(configuration.nodeID);"
@@ -189,7 +192,7 @@ struct StorageFormatCommand: AsyncParsableCommand {
                     + " remove --directory-id.")
         }
         return Plan(directory: own.directory) { _, _ in
-            FirstMetadata(voters: voters, level: level)
+            BootstrapMetadata(voters: voters, level: level)
         }
     }
 
@@ -221,7 +224,7 @@ struct StorageFormatCommand: AsyncParsableCommand {
     }
 
     /// Throws if an unformatted directory contains metadata, which may belong to another node.
-    private func refuseOldMetadata(in directory: String) throws {
+    private func checkNoExistingMetadata(in directory: String) throws {
         let folder = directory + "/" + LogDirectory.metadataFolder
         let fileSystem: any FileSystem = .local
         guard try fileSystem.isDirectory(folder) else { return }

@@ -43,7 +43,7 @@ struct StorageRestoreCommand: AsyncParsableCommand {
 
     func run() async throws {
         let configuration = try node.load()
-        let (lost, known) = try survey(configuration)
+        let (lost, known) = try scanDirectories(configuration)
         guard let directory = lost.first else {
             return print(
                 "Nothing to restore: every directory with logs has a valid \(MetaProperties.fileName)."
@@ -74,7 +74,7 @@ struct StorageRestoreCommand: AsyncParsableCommand {
     }
 
     /// Returns the directories whose `meta.properties` is missing or corrupt, and the properties of the others.
-    private func survey(
+    private func scanDirectories(
         _ configuration: NodeConfiguration
     ) throws -> (lost: [String], known: [MetaProperties]) {
         var (lost, known): ([String], [MetaProperties]) = ([], [])
@@ -83,7 +83,7 @@ struct StorageRestoreCommand: AsyncParsableCommand {
                 known.append(try MetaProperties.check(directory, nodeID: configuration.nodeID))
             } catch {
                 switch error {
-                case .lost, .damaged: lost.append(directory)
+                case .lost, .corrupt: lost.append(directory)
                 case .notFormatted: break
                 case .otherCluster, .otherNode, .otherVersion, .failed:
                     throw CommandFailure("\(error)")
@@ -108,11 +108,11 @@ struct StorageRestoreCommand: AsyncParsableCommand {
                         + "cluster with --bootstrap")
             }
             if let given { return (cluster, given) }
-            let remembered =
+            let registered =
                 configuration.role == .controller
                 ? controllers.filter { $0.id == id.rawValue }.compactMap(\.directory)
                 : try await registeredDirectories(of: id.rawValue, admin)
-            let missing = Set(remembered.compactMap { DirectoryID($0) })
+            let missing = Set(registered.compactMap { DirectoryID($0) })
                 .subtracting(known.map(\.directoryID))
             guard let found = missing.first, missing.count == 1 else {
                 throw CommandFailure(
@@ -128,16 +128,20 @@ struct StorageRestoreCommand: AsyncParsableCommand {
     private func quorum(
         _ admin: Admin
     ) async throws -> (cluster: String, controllers: [(id: Int32, directory: String?)]) {
-        let finding = try await LeaderInquiry(admin: admin).ask { limit throws(MillraceError) in
+        let result = try await ActiveControllerQuery(admin: admin).run {
+            limit throws(MillraceError) in
             try await admin.describeQuorum(timeout: limit)
         }
-        switch finding {
-        case .answered(let quorum):
+        switch result {
+        case .response(let quorum):
             let all = quorum.voters + quorum.observers
             return (quorum.clusterID, all.map { ($0.id, $0.directoryID) })
-        case .leaderless(let survey):
+        case .leaderless(let clusterStatus):
             // The quorum may be leaderless because this very controller is down.
-            return (survey.best?.clusterID ?? "", survey.voters.map { ($0.id, $0.directoryID) })
+            return (
+                clusterStatus.mostRecent?.clusterID ?? "",
+                clusterStatus.voters.map { ($0.id, $0.directoryID) }
+            )
         }
     }
 

@@ -19,11 +19,11 @@ package enum InternalTopics {
     ///
     /// - Parameter action: the operation, such as "be deleted".
     /// - Throws: `INVALID_TOPIC_EXCEPTION`.
-    package static func protect(_ topic: String, from deed: String) throws(Failure) {
+    package static func protect(_ topic: String, from action: String) throws(Failure) {
         guard contains(topic) else { return }
         throw Failure(
             .invalidTopicException,
-            "'\(topic)' can't \(deed): it is an internal topic with the state of groups or transactions; "
+            "'\(topic)' can't \(action): it is an internal topic with the state of groups or transactions; "
                 + "use `millrace group` or `millrace transaction` to change that")
     }
 }

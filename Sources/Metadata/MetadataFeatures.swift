@@ -1,5 +1,3 @@
-import Essentials
-
 /// The cluster's versioned features, and the levels that this release supports (KIP-584).
 package enum MetadataFeatures {
     /// The feature that versions the metadata records themselves.

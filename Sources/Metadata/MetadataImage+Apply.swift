@@ -11,8 +11,8 @@ extension MetadataImage {
         _ record: MetadataRecord, at offset: Offset
     ) throws(MetadataError) {
         try advance(past: offset)
-        var notes: MetadataDelta?
-        try change(record, notes: &notes)
+        var changes: MetadataDelta?
+        try change(record, changes: &changes)
     }
 
     /// Applies the record at `offset`, and adds its effects to `delta`.
@@ -20,16 +20,16 @@ extension MetadataImage {
         _ record: MetadataRecord, at offset: Offset, delta: inout MetadataDelta
     ) throws(MetadataError) {
         try advance(past: offset)
-        var notes: MetadataDelta? = delta
+        var changes: MetadataDelta? = delta
         // Keeps a single owner, or each insertion would copy the delta's sets.
         delta = MetadataDelta()
-        defer { delta = notes ?? MetadataDelta() }
-        try change(record, notes: &notes)
+        defer { delta = changes ?? MetadataDelta() }
+        try change(record, changes: &changes)
     }
 
     /// Applies a record without checking its offset, and adds its effects to `changes` unless that is `nil`.
     mutating func change(
-        _ record: MetadataRecord, notes: inout MetadataDelta?
+        _ record: MetadataRecord, changes: inout MetadataDelta?
     ) throws(MetadataError) {
         switch record {
         case .featureLevel(let name, let level):
@@ -38,42 +38,42 @@ extension MetadataImage {
                 throw .unsupportedFeature(name, level: level, supported: supported)
             }
             features[name] = level
-            notes?.changedFeatures.insert(name)
+            changes?.changedFeatures.insert(name)
         case .registerBroker(let registration):
             brokers[registration.id] = registration
-            notes?.changedBrokers.insert(registration.id)
+            changes?.changedBrokers.insert(registration.id)
         case .unregisterBroker(let id, let epoch):
             guard let known = brokers[id], known.epoch == epoch else {
                 throw .unknownBroker(id, epoch: epoch)
             }
             brokers[id] = nil
-            notes?.changedBrokers.insert(id)
+            changes?.changedBrokers.insert(id)
         case .brokerChange(let change):
             try apply(change)
-            notes?.changedBrokers.insert(change.id)
+            changes?.changedBrokers.insert(change.id)
         case .topic(let id, let name, let request, let owner):
             guard topicIDs[name] == nil, topics[id] == nil else { throw .topicExists(name) }
             topics[id] = TopicImage(id: id, name: name, request: request)
             topics[id]?.owner = owner
             topicIDs[name] = id
-            notes?.createdTopics.insert(id)
+            changes?.createdTopics.insert(id)
         case .removeTopic(let id):
             let topic = try remove(id)
             if featureLevel >= MetadataFeatures.deletedTopics { deletedTopics.insert(id) }
             if configs.removeValue(forKey: .topic(topic.name)) != nil {
-                notes?.changedConfigs.insert(.topic(topic.name))
+                changes?.changedConfigs.insert(.topic(topic.name))
             }
-            notes?.remove(topic)
+            changes?.remove(topic)
         case .partition(let id, let state):
             try apply(state, of: id)
-            notes?.changedPartitions.insert(id)
+            changes?.changedPartitions.insert(id)
         case .partitionChange(let change):
             try apply(change)
-            notes?.changedPartitions.insert(change.id)
+            changes?.changedPartitions.insert(change.id)
         case .config(let change):
             configs[change.resource, default: [:]][change.name] = change.value
             if configs[change.resource]?.isEmpty == true { configs[change.resource] = nil }
-            notes?.changedConfigs.insert(change.resource)
+            changes?.changedConfigs.insert(change.resource)
         case .access(let change):
             let isLegacy = featureLevel < MetadataFeatures.bytewisePrincipals
             let legacy = isLegacy ? access.legacyMeaning(of: change) : nil
@@ -113,7 +113,7 @@ extension MetadataImage {
     ) throws(MetadataError) {
         guard let count = topics[id.topic]?.partitions.count else { throw .unknownTopic(id.topic) }
         guard Int(id.partition) == count else { throw .unknownPartition(id) }
-        if let rule = state.brokenRule { throw .invalidPartition(id, rule) }
+        if let rule = state.violatedInvariant { throw .invalidPartition(id, rule) }
         topics[id.topic]?.partitions.append(state.compacted)
         index(id, from: nil, to: state)
         countReplicas(state.replicas.count, of: topics[id.topic]?.owner ?? .anonymous)
@@ -154,8 +154,8 @@ extension MetadataImage {
         guard change.leader == nil || new.leaderEpoch > old.leaderEpoch else {
             throw .invalidPartition(change.id, "its leader epoch does not increase")
         }
-        new.noteFormerReplicas(of: old, isLeaderComplete: change.electionReason != .unclean)
-        if let rule = new.brokenRule { throw .invalidPartition(change.id, rule) }
+        new.recordFormerReplicas(of: old, isLeaderComplete: change.electionReason != .unclean)
+        if let rule = new.violatedInvariant { throw .invalidPartition(change.id, rule) }
         topics[change.id.topic]?.partitions[Int(change.id.partition)] = new.compacted
         index(change.id, from: old, to: new)
         if new.replicas.count != old.replicas.count, let owner = topics[change.id.topic]?.owner {

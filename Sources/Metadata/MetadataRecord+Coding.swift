@@ -200,7 +200,7 @@ extension PartitionState {
         wire.replicas = replicas.map(\.rawValue)
         wire.isr = isr.map(\.rawValue)
         wire.eligibleLeaderReplicas = eligibleLeaderReplicas.map(\.rawValue)
-        wire.unprovenReplicas = unprovenReplicas.map(\.rawValue)
+        wire.uncleanShutdownReplicas = unprovenReplicas.map(\.rawValue)
         wire.offlineReplicas = offlineReplicas.map(\.rawValue)
         wire.targetReplicas = targetReplicas.map(\.rawValue)
         wire.addingReplicas = addingReplicas.map(\.rawValue)
@@ -226,7 +226,7 @@ extension PartitionState {
             leader: wire.leader < 0 ? nil : NodeID(wire.leader),
             leaderEpoch: LeaderEpoch(wire.leaderEpoch),
             partitionEpoch: PartitionEpoch(wire.partitionEpoch))
-        unprovenReplicas = wire.unprovenReplicas.map { NodeID($0) }
+        unprovenReplicas = wire.uncleanShutdownReplicas.map { NodeID($0) }
         targetReplicas = wire.targetReplicas.map { NodeID($0) }
         addingReplicas = wire.addingReplicas.map { NodeID($0) }
         isBalancing = wire.isBalancing
@@ -253,7 +253,7 @@ extension PartitionChange {
             wire.eligibleLeaderReplicas = WireMetadataRecord.BrokerList()
             wire.eligibleLeaderReplicas.brokers = eligibleLeaderReplicas.map(\.rawValue)
         }
-        if let unprovenReplica { wire.unprovenReplica = unprovenReplica.rawValue }
+        if let unprovenReplica { wire.uncleanShutdownReplica = unprovenReplica.rawValue }
         if let offlineReplicas {
             wire.offlineReplicas = WireMetadataRecord.BrokerList()
             wire.offlineReplicas.brokers = offlineReplicas.map(\.rawValue)
@@ -302,7 +302,7 @@ extension PartitionChange {
             // A reason from a later release decodes as `nil`.
             electionReason: ElectionReason(
                 rawValue: Int32(clamping: wire.electionReason.rawValue)))
-        unprovenReplica = wire.hasUnprovenReplica ? NodeID(wire.unprovenReplica) : nil
+        unprovenReplica = wire.hasUncleanShutdownReplica ? NodeID(wire.uncleanShutdownReplica) : nil
         isPinned = wire.hasIsPinned ? wire.isPinned : nil
         isBalancing = wire.isBalancing
     }

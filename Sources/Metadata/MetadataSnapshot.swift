@@ -8,7 +8,7 @@ extension MetadataImage {
     /// Equal images give the same records in the same order: feature levels, the next producer id, deleted topics,
     /// brokers, topics by name with their partitions, configs, and access.
     package func snapshotRecords() -> some Sequence<MetadataRecord> {
-        SnapshotPart.parts(of: self).lazy.flatMap { $0.records(in: self) }
+        SnapshotSection.parts(of: self).lazy.flatMap { $0.records(in: self) }
     }
 
     /// Builds an image from a snapshot's records.
@@ -34,8 +34,8 @@ package struct MetadataImageBuilder {
 
     package mutating func add(_ record: MetadataRecord) throws(MetadataError) {
         // A delta against an empty image would be useless.
-        var notes: MetadataDelta?
-        try image.change(record, notes: &notes)
+        var changes: MetadataDelta?
+        try image.change(record, changes: &changes)
     }
 
     /// The image after the log up to `endOffset`, whose last record has leader epoch `epoch`.
@@ -46,7 +46,7 @@ package struct MetadataImageBuilder {
 }
 
 /// A section of a snapshot whose records are generated together.
-private enum SnapshotPart {
+private enum SnapshotSection {
     case feature(String)
     case producerIDs
     /// The deletions with these sequence numbers.
@@ -56,8 +56,8 @@ private enum SnapshotPart {
     case configs(ConfigResource)
     case access
 
-    static func parts(of image: MetadataImage) -> [SnapshotPart] {
-        var parts = image.features.keys.sorted().map { SnapshotPart.feature($0) }
+    static func parts(of image: MetadataImage) -> [SnapshotSection] {
+        var parts = image.features.keys.sorted().map { SnapshotSection.feature($0) }
         if image.nextProducerID > 0 { parts.append(.producerIDs) }
         parts += image.deletedTopics.chunks.map { .deletedTopics($0) }
         parts += image.brokers.keys.sorted().map { .broker($0) }

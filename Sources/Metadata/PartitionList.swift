@@ -2,18 +2,18 @@
 ///
 /// Changing one partition of a shared image copies only its chunk, not the whole list.
 package struct PartitionList: Equatable, Sendable {
-    private static let pieceSize = 32
+    private static let chunkSize = 32
 
     /// All but the last are full; none is empty.
-    private var pieces: [[PartitionState]] = []
+    private var chunks: [[PartitionState]] = []
 
     package init() {}
 
     package mutating func append(_ state: PartitionState) {
-        if let last = pieces.indices.last, pieces[last].count < Self.pieceSize {
-            pieces[last].append(state)
+        if let last = chunks.indices.last, chunks[last].count < Self.chunkSize {
+            chunks[last].append(state)
         } else {
-            pieces.append([state])
+            chunks.append([state])
         }
     }
 }
@@ -22,13 +22,13 @@ extension PartitionList: RandomAccessCollection, MutableCollection {
     package var startIndex: Int { 0 }
 
     package var endIndex: Int {
-        guard let last = pieces.last else { return 0 }
-        return (pieces.count - 1) * Self.pieceSize + last.count
+        guard let last = chunks.last else { return 0 }
+        return (chunks.count - 1) * Self.chunkSize + last.count
     }
 
     package subscript(index: Int) -> PartitionState {
-        get { pieces[index / Self.pieceSize][index % Self.pieceSize] }
-        _modify { yield &pieces[index / Self.pieceSize][index % Self.pieceSize] }
+        get { chunks[index / Self.chunkSize][index % Self.chunkSize] }
+        _modify { yield &chunks[index / Self.chunkSize][index % Self.chunkSize] }
     }
 }
 

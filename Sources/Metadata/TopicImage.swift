@@ -109,11 +109,11 @@ package struct PartitionState: Equatable, Sendable {
     package var isUnsettled: Bool { leader == nil || !eligibleLeaderReplicas.isEmpty }
 
     /// The invariant that this state violates, if any; no committed state does (C8: ISR and ELR are disjoint replicas).
-    package var brokenRule: String? {
+    package var violatedInvariant: String? {
         // The lists are short: comparing beats hashing.
         if replicas.isEmpty { return "there is no replica" }
-        if Self.repeats(replicas) { return "a replica is listed twice" }
-        if Self.repeats(isr) { return "an ISR member is listed twice" }
+        if Self.hasDuplicates(replicas) { return "a replica is listed twice" }
+        if Self.hasDuplicates(isr) { return "an ISR member is listed twice" }
         if !isr.allSatisfy(replicas.contains) {
             return "the ISR holds a broker that is not a replica"
         }
@@ -127,17 +127,17 @@ package struct PartitionState: Equatable, Sendable {
             return "an unproven replica is not in the ELR"
         }
         if let leader, !isr.contains(leader) { return "the leader is not in the ISR" }
-        return brokenRuleOfReassignments ?? brokenRuleOfOfflineReplicas
+        return reassignmentViolation ?? offlineReplicaViolation
     }
 
-    private var brokenRuleOfReassignments: String? {
+    private var reassignmentViolation: String? {
         if targetReplicas.isEmpty {
             if isBalancing { return "the partition is marked as balancing without a reassignment" }
             return addingReplicas.isEmpty ? nil : "replicas are added without a reassignment"
         }
-        if Self.repeats(targetReplicas) { return "a replica is listed twice as a target" }
+        if Self.hasDuplicates(targetReplicas) { return "a replica is listed twice as a target" }
         if !targetReplicas.allSatisfy(replicas.contains) { return "a target is not a replica" }
-        if Self.repeats(addingReplicas) { return "an added replica is listed twice" }
+        if Self.hasDuplicates(addingReplicas) { return "an added replica is listed twice" }
         if !addingReplicas.allSatisfy(targetReplicas.contains) {
             return "an added replica is not a target"
         }
@@ -145,9 +145,9 @@ package struct PartitionState: Equatable, Sendable {
         return addingReplicas.count < replicas.count ? nil : "all replicas are being added"
     }
 
-    private var brokenRuleOfOfflineReplicas: String? {
+    private var offlineReplicaViolation: String? {
         if offlineReplicas.isEmpty { return nil }
-        if Self.repeats(offlineReplicas) { return "an offline replica is listed twice" }
+        if Self.hasDuplicates(offlineReplicas) { return "an offline replica is listed twice" }
         if !offlineReplicas.allSatisfy(replicas.contains) {
             return "an offline broker is not a replica"
         }
@@ -157,7 +157,7 @@ package struct PartitionState: Equatable, Sendable {
         return nil
     }
 
-    private static func repeats(_ brokers: [NodeID]) -> Bool {
+    private static func hasDuplicates(_ brokers: [NodeID]) -> Bool {
         brokers.indices.contains { brokers[..<$0].contains(brokers[$0]) }
     }
 }
@@ -183,14 +183,14 @@ extension PartitionState {
     /// Records the replicas that were removed since `old`.
     ///
     /// - Parameter isLeaderComplete: `false` if the new leader may lack records; the removed logs are then kept.
-    mutating func noteFormerReplicas(of old: PartitionState, isLeaderComplete: Bool) {
-        let gone = old.replicas.filter { !replicas.contains($0) }
-        guard !gone.isEmpty || !formerReplicas.isEmpty else { return }
+    mutating func recordFormerReplicas(of old: PartitionState, isLeaderComplete: Bool) {
+        let removed = old.replicas.filter { !replicas.contains($0) }
+        guard !removed.isEmpty || !formerReplicas.isEmpty else { return }
         formerReplicas.removeAll {
-            replicas.contains($0.broker) || gone.contains($0.broker)
+            replicas.contains($0.broker) || removed.contains($0.broker)
         }
         guard isLeaderComplete else { return }
-        formerReplicas += gone.map { FormerReplica(broker: $0, leaderEpoch: leaderEpoch) }
+        formerReplicas += removed.map { FormerReplica(broker: $0, leaderEpoch: leaderEpoch) }
         formerReplicas.removeFirst(max(0, formerReplicas.count - Self.maxFormerReplicas))
     }
 }

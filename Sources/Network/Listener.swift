@@ -27,13 +27,14 @@ package final class Listener: Sendable {
     ///   - memory: the budget in which each connection gets an account.
     /// - Throws: the system's error, such as an `IOError` with `EADDRINUSE`.
     package static func start(
-        host: String, port: Int, name: String = "PLAINTEXT", entrance: (any Door)? = nil,
-        doors: [any Door],
+        host: String, port: Int, name: String = "PLAINTEXT",
+        outerHandler: (any ProtocolHandler)? = nil,
+        handlers: [any ProtocolHandler],
         limits: PortLimits = PortLimits(), memory: MemoryBudget = MemoryBudget(),
         group: any EventLoopGroup, logger: Logger
     ) async throws -> Listener {
         let connections = try OpenConnections(limits, logger: logger)
-        let reception = Reception(doors: doors)
+        let detector = ProtocolDetector(handlers: handlers)
         let channel = try await ServerBootstrap(group: group)
             .serverChannelOption(.backlog, value: 1024)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
@@ -43,11 +44,11 @@ package final class Listener: Sendable {
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     let connection = PortConnection(
-                        channel, listener: name, reception: reception, limits: limits,
+                        channel, listener: name, detector: detector, limits: limits,
                         memory: memory, logger: logger)
                     guard connections.add(connection) else { return }
                     try connection.start()
-                    try connection.recognize(only: entrance)
+                    try connection.detectProtocol(only: outerHandler)
                 }
             }
             .bind(host: host, port: port).get()

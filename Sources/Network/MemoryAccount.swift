@@ -22,7 +22,7 @@ package final class MemoryAccount: @unchecked Sendable {
     /// A request that waits for memory.
     enum Admission {
         case none
-        case waiting(bytes: Int, ticket: Int, onRoom: @Sendable () -> Void)
+        case waiting(bytes: Int, ticket: Int, onAvailable: @Sendable () -> Void)
         /// The bytes are charged; the connection has yet to call `admit` again.
         case granted
     }
@@ -83,15 +83,15 @@ package final class MemoryAccount: @unchecked Sendable {
     ///
     /// X1: an admitted request never waits for memory again, so partial requests cannot deadlock.
     package func admit(_ bytes: Int, to pool: MemoryPool = .requests) -> Bool {
-        budget.update { $0.admit(bytes, to: pool, for: self, onRoom: nil) }
+        budget.update { $0.admit(bytes, to: pool, for: self, onAvailable: nil) }
     }
 
     /// Reserves memory for a request that has yet to arrive, or queues for it.
     ///
     /// After `false`, call again with the same size once `onAvailable` is called (on any thread), and about once a
     /// second. The request keeps its position in the queue.
-    package func admit(_ bytes: Int, orQueue onRoom: @escaping @Sendable () -> Void) -> Bool {
-        budget.update { $0.admit(bytes, to: .requests, for: self, onRoom: onRoom) }
+    package func admit(_ bytes: Int, orQueue onAvailable: @escaping @Sendable () -> Void) -> Bool {
+        budget.update { $0.admit(bytes, to: .requests, for: self, onAvailable: onAvailable) }
     }
 
     /// Charges more memory to an admitted request; returns `false` if the request must be rejected.

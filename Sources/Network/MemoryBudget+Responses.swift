@@ -9,7 +9,7 @@ import Synchronization
 /// are evicted.
 extension MemoryBudget {
     /// A reservation in the pool `responses`, released when its last reference is dropped.
-    package final class Share: Sendable {
+    package final class Reservation: Sendable {
         private let account: MemoryAccount
         private let count: Atomic<Int>
         /// Extra bytes charged until `resize`, because a read returns at least one whole batch.
@@ -43,10 +43,11 @@ extension MemoryBudget {
     package final class Waiter: Sendable {
         fileprivate let account: MemoryAccount
         fileprivate let wanted: Int
-        private let body: Mutex<(@Sendable (Share) -> Void)?>
+        private let body: Mutex<(@Sendable (Reservation) -> Void)?>
 
         fileprivate init(
-            _ wanted: Int, for account: MemoryAccount, _ body: @escaping @Sendable (Share) -> Void
+            _ wanted: Int, for account: MemoryAccount,
+            _ body: @escaping @Sendable (Reservation) -> Void
         ) {
             self.account = account
             self.wanted = wanted
@@ -58,16 +59,16 @@ extension MemoryBudget {
 
         fileprivate var isCancelled: Bool { body.withLock { $0 == nil } }
 
-        fileprivate func fire(_ share: Share) { body.withLock { $0.take() }?(share) }
+        fileprivate func fire(_ share: Reservation) { body.withLock { $0.take() }?(share) }
     }
 
     package enum Taken: Sendable {
-        case share(Share)
+        case share(Reservation)
         case waits(Waiter)
     }
 
     /// The minimum grant for a read, unless it requests less.
-    package static let leastReadBytes = 64 << 10
+    package static let minReadBytes = 64 << 10
     /// A response of up to this size is never refused.
     package static let maxUnreservedBytes = 64 << 10
     /// The largest batch that producers send by default.
@@ -76,7 +77,7 @@ extension MemoryBudget {
     /// Reserves up to `bytes` for the connection `owner` now, or calls `body` later, once, on any thread.
     package func take(
         _ bytes: Int, for owner: ObjectIdentifier,
-        orLater body: @escaping @Sendable (Share) -> Void
+        orLater body: @escaping @Sendable (Reservation) -> Void
     ) -> Taken {
         update { ledger in
             let account = ledger.account(of: owner, in: self)
@@ -106,7 +107,7 @@ extension MemoryBudget {
     }
 
     /// Reserves up to `bytes` for a read that must not wait, because it holds memory that others may wait for.
-    package func takeNow(_ bytes: Int, for owner: ObjectIdentifier) -> Share? {
+    package func takeNow(_ bytes: Int, for owner: ObjectIdentifier) -> Reservation? {
         update { ledger in
             let account = ledger.account(of: owner, in: self)
             return ledger.grantInTurn(bytes, to: account)
@@ -116,18 +117,18 @@ extension MemoryBudget {
 
 extension MemoryAccount {
     /// Charges an existing response until the result is released.
-    package func share(ofResponse bytes: Int) -> MemoryBudget.Share {
+    package func share(ofResponse bytes: Int) -> MemoryBudget.Reservation {
         take(bytes, from: .responses)
-        return MemoryBudget.Share(bytes, of: self)
+        return MemoryBudget.Reservation(bytes, of: self)
     }
 
     /// Charges a large response if it fits below the limit; after `nil` the caller must drop it at once.
     ///
     /// Eviction would free memory too late: other event loops may build many such responses before they close their
     /// connections.
-    package func reserve(response bytes: Int) -> MemoryBudget.Share? {
+    package func reserve(response bytes: Int) -> MemoryBudget.Reservation? {
         let isReserved = budget.update { $0.reserve(response: bytes, for: self) }
-        return isReserved ? MemoryBudget.Share(bytes, of: self) : nil
+        return isReserved ? MemoryBudget.Reservation(bytes, of: self) : nil
     }
 }
 
@@ -150,13 +151,15 @@ extension MemoryLedger {
     }
 
     fileprivate mutating func grantInTurn(_ bytes: Int, to account: MemoryAccount)
-        -> MemoryBudget.Share?
+        -> MemoryBudget.Reservation?
     {
         readers.isEmpty || account[.responses].bytes == 0 ? grant(bytes, to: account) : nil
     }
 
-    private mutating func grant(_ bytes: Int, to account: MemoryAccount) -> MemoryBudget.Share? {
-        let least = min(max(0, bytes), MemoryBudget.leastReadBytes)
+    private mutating func grant(_ bytes: Int, to account: MemoryAccount) -> MemoryBudget
+        .Reservation?
+    {
+        let least = min(max(0, bytes), MemoryBudget.minReadBytes)
         let free = limits.backPressureLevel(of: .responses) - self[.responses].used
         let granted = max(least, min(bytes, free))
         var padding = 0
@@ -173,7 +176,7 @@ extension MemoryLedger {
         if account.evict != nil { readersStarvedSince = nil }
         if account.number == 0, let id = account.id, accounts[id] == nil { accounts[id] = account }
         count(granted + padding, in: .responses, for: account)
-        return MemoryBudget.Share(granted, padding: padding, of: account)
+        return MemoryBudget.Reservation(granted, padding: padding, of: account)
     }
 
     /// Evicts clients that do not read their responses, if a connection that holds none has to wait.

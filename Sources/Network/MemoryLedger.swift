@@ -15,7 +15,7 @@ struct MemoryLedger {
     }
 
     /// The request memory that a connection may always hold.
-    private static let leastShare = 16 << 10
+    private static let minShare = 16 << 10
     /// The minimum transfer that counts as progress, unless the connection holds less.
     private static let progressBytes = 64 << 10
     /// For how long new connections are suspect after one from their address has abandoned a request.
@@ -168,7 +168,7 @@ struct MemoryLedger {
         if bytes < 0 { recordProgress(-bytes, in: pool, for: account) }
         if pool == .requests, bytes < 0, account.expressBytes > 0 {
             // Completing a small request frees nothing in the express lane.
-            let freed = -bytes > Self.leastShare ? -bytes : 0
+            let freed = -bytes > Self.minShare ? -bytes : 0
             let left = min(max(0, account.expressBytes - freed), holding.bytes)
             expressBytes -= account.expressBytes - left
             account.expressBytes = left
@@ -193,7 +193,7 @@ struct MemoryLedger {
 
     mutating func admit(
         _ bytes: Int, to pool: MemoryPool, for account: MemoryAccount,
-        onRoom: (@Sendable () -> Void)?
+        onAvailable: (@Sendable () -> Void)?
     ) -> Bool {
         guard !account.isClosed else { return false }
         if case .granted = account.admission {
@@ -201,11 +201,11 @@ struct MemoryLedger {
             return true
         }
         // A request that cannot queue is rejected at a higher level than others wait at, but does not overtake them.
-        let level = onRoom == nil ? limits[pool] / 4 * 3 : limits[pool] / 2
+        let level = onAvailable == nil ? limits[pool] / 4 * 3 : limits[pool] / 2
         let fits =
-            (queue.isEmpty || pool != .requests) && hasRoom(for: bytes, in: pool, below: level)
+            (queue.isEmpty || pool != .requests) && hasFreeSpace(for: bytes, in: pool, below: level)
         // The fair shares of all holders add up to a quarter of the pool.
-        let share = max(Self.leastShare, limits[pool] / 4 / (self[pool].holders + 1))
+        let share = max(Self.minShare, limits[pool] / 4 / (self[pool].holders + 1))
         let isDue =
             fits || account[pool].bytes + bytes <= share || !account.isAuthenticated
             || isExempt(account, in: pool)
@@ -224,13 +224,13 @@ struct MemoryLedger {
                 return true
             }
         } else if evictStalled(in: pool) {
-            return admit(bytes, to: pool, for: account, onRoom: onRoom)
-        } else if onRoom == nil {
+            return admit(bytes, to: pool, for: account, onAvailable: onAvailable)
+        } else if onAvailable == nil {
             self[pool].refusals += 1
         }
-        if let onRoom, !account.isClosed, case .none = account.admission {
+        if let onAvailable, !account.isClosed, case .none = account.admission {
             lastNumber += 1
-            account.admission = .waiting(bytes: bytes, ticket: lastNumber, onRoom: onRoom)
+            account.admission = .waiting(bytes: bytes, ticket: lastNumber, onAvailable: onAvailable)
             queue.append((account, lastNumber))
         }
         return false
@@ -281,25 +281,29 @@ struct MemoryLedger {
 
     /// Stalled connections keep at most a quarter of the pool, so every request up to `largestRequest` is eventually
     /// admitted.
-    private func hasRoom(for bytes: Int, in pool: MemoryPool, below level: Int) -> Bool {
+    private func hasFreeSpace(for bytes: Int, in pool: MemoryPool, below level: Int) -> Bool {
         let (used, limit) = (self[pool].used, limits[pool])
         return used + bytes <= level || used <= limit / 4 && used + bytes <= limit
     }
 
     private mutating func leaveQueue(_ account: MemoryAccount) {
-        if case .waiting(_, _, let onRoom) = account.admission { effects.append { _ = onRoom } }
+        if case .waiting(_, _, let onAvailable) = account.admission {
+            effects.append { _ = onAvailable }
+        }
         account.admission = .none
     }
 
     private mutating func admitQueued() {
         while let (account, ticket) = queue.first {
-            if case .waiting(let bytes, ticket, let onRoom) = account.admission {
-                guard hasRoom(for: bytes, in: .requests, below: limits.requests / 2) else { return }
+            if case .waiting(let bytes, ticket, let onAvailable) = account.admission {
+                guard hasFreeSpace(for: bytes, in: .requests, below: limits.requests / 2) else {
+                    return
+                }
                 count(bytes, in: .requests, for: account)
                 // Time in the queue does not count as a client stall.
                 account[.requests].progressTime = now
                 account.admission = .granted
-                effects.append(onRoom)
+                effects.append(onAvailable)
             }
             queue.removeFirst()
         }
@@ -346,7 +350,7 @@ struct MemoryLedger {
         self[pool].nextStallCheck = now + .milliseconds(100)
         let evictions = self[pool].evictions
         var stalled = accounts.values.filter { isStalled($0, in: pool) && !$0.hasPendingWrites }
-        for account in stalled where pool == .requests && account.expressBytes > Self.leastShare {
+        for account in stalled where pool == .requests && account.expressBytes > Self.minShare {
             if isStalled(account, in: pool) { evict(account, from: pool) }
         }
         stalled.removeAll { !isStalled($0, in: pool) }

@@ -37,7 +37,7 @@ package struct MemoryLimits: Sendable, Hashable {
     package var responses = 256 << 20
     package var unauthenticated = 64 << 20
     /// The minimum limit for responses and node traffic: one record batch or metadata response must fit.
-    package var leastLimit = 64 << 20
+    package var minLimit = 64 << 20
 
     package init() {}
 
@@ -48,11 +48,11 @@ package struct MemoryLimits: Sendable, Hashable {
     package subscript(pool: MemoryPool) -> Int {
         switch pool {
         case .requests: requests
-        case .responses: max(responses, leastLimit)
+        case .responses: max(responses, minLimit)
         case .fetchSessions: requests / 4
         case .decompression: requests / 2
         case .unauthenticated: unauthenticated
-        case .nodes: max(requests / 4, leastLimit)
+        case .nodes: max(requests / 4, minLimit)
         }
     }
 

@@ -28,8 +28,8 @@ final class OpenConnections: Sendable {
     }
 
     /// What to do with a new connection.
-    private enum Verdict {
-        case taken
+    private enum Decision {
+        case accepted
         /// Rejected; those of the candidates that are idle are closed too.
         case refused(idleCandidates: [PortConnection])
         /// Rejected by the per-host limit; other connections are unaffected.
@@ -37,8 +37,8 @@ final class OpenConnections: Sendable {
     }
 
     private static let maxNodes = 4096
-    private static let pauseBetweenRoomMaking = Duration.seconds(1)
-    private static let pauseBetweenWarnings = Duration.seconds(10)
+    private static let idleEvictionInterval = Duration.seconds(1)
+    private static let warningInterval = Duration.seconds(10)
 
     private let limit: Int
     private let defaultHostLimit: Int
@@ -79,35 +79,35 @@ final class OpenConnections: Sendable {
             nanoseconds: Int64(clamping: channel.eventLoop.now.uptimeNanoseconds))
         let host = connection.caller.host
         let hostLimit = hostLimits[host] ?? defaultHostLimit
-        let verdict = state.withLock { state -> Verdict in
+        let decision = state.withLock { state -> Decision in
             guard !state.isStopping else { return .refused(idleCandidates: []) }
             guard state.countsByHost[host, default: 0] < hostLimit else {
                 return .refusedForHost(
-                    isLogged: state.warnings.admit(oncePer: Self.pauseBetweenWarnings, now: now))
+                    isLogged: state.warnings.admit(oncePer: Self.warningInterval, now: now))
             }
             guard state.clients.count >= limit else {
                 state.connections[id] = connection
                 state.clients.insert(id)
                 state.countsByHost[host, default: 0] += 1
-                return .taken
+                return .accepted
             }
-            guard state.evictions.admit(oncePer: Self.pauseBetweenRoomMaking, now: now) else {
+            guard state.evictions.admit(oncePer: Self.idleEvictionInterval, now: now) else {
                 return .refused(idleCandidates: [])
             }
             return .refused(idleCandidates: state.clients.compactMap { state.connections[$0] })
         }
-        switch verdict {
-        case .taken: break
+        switch decision {
+        case .accepted: break
         case .refusedForHost(let isLogged):
             guard isLogged else { break }
             logger.warning(
                 "refused a connection: max.connections.per.ip is reached",
                 metadata: ["host": "\(host)", "max.connections.per.ip": "\(hostLimit)"])
         case .refused(let idleCandidates):
-            if !idleCandidates.isEmpty { makeRoom(idleCandidates) }
+            if !idleCandidates.isEmpty { closeIdleConnections(idleCandidates) }
         }
         let (isOpen, isOnProbation) = state.withLock { state in
-            if case .taken = verdict { return (true, false) }
+            if case .accepted = decision { return (true, false) }
             // A client at a node's address still cannot open unlimited connections.
             guard !state.isStopping, state.nodeHosts.contains(host),
                 state.connections.count - state.clients.count < max(limit, Self.maxNodes)
@@ -142,12 +142,12 @@ final class OpenConnections: Sendable {
     }
 
     /// Closes idle connections to admit active clients; the idle clients reconnect on demand.
-    private func makeRoom(_ connections: [PortConnection]) {
+    private func closeIdleConnections(_ connections: [PortConnection]) {
         logger.warning(
             "refused a connection and closing idle ones: max.connections is reached",
             metadata: ["max.connections": "\(limit)"])
         for connection in connections {
-            connection.channel.eventLoop.execute { connection.makeRoom() }
+            connection.channel.eventLoop.execute { connection.closeIfIdle() }
         }
     }
 

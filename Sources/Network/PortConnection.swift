@@ -24,13 +24,13 @@ package final class PortConnection: @unchecked Sendable {
     /// Notifies the listener that the connection belongs to a node.
     var onNode: (() -> Void)?
 
-    private let reception: Reception
+    private let detector: ProtocolDetector
     private let limits: PortLimits
     private let logger: Logger
     private var state = State.unrecognized
     /// `requestMark` at the last check, and the number of consecutive checks without a request.
     private var lastMark = 0
-    private var quietChecks = 0
+    private var idleChecks = 0
 
     /// The number of idle checks per `maxIdleTime`.
     private static let checksUntilIdle = 8
@@ -39,11 +39,11 @@ package final class PortConnection: @unchecked Sendable {
     private static let probationTime = TimeAmount.seconds(1)
 
     init(
-        _ channel: any Channel, listener: String, reception: Reception, limits: PortLimits,
+        _ channel: any Channel, listener: String, detector: ProtocolDetector, limits: PortLimits,
         memory: MemoryBudget = MemoryBudget(), logger: Logger
     ) {
         self.channel = channel
-        self.reception = reception
+        self.detector = detector
         self.limits = limits
         self.logger = logger
         caller = Caller(
@@ -76,17 +76,17 @@ package final class PortConnection: @unchecked Sendable {
     /// Starts protocol detection on the next bytes that reach the end of the pipeline.
     ///
     /// - Parameter handler: the only handler to try, instead of the listener's list.
-    func recognize(only door: (any Door)? = nil) throws {
-        let reception = door.map { Reception(doors: [$0]) } ?? reception
+    func detectProtocol(only handler: (any ProtocolHandler)? = nil) throws {
+        let detector = handler.map { ProtocolDetector(handlers: [$0]) } ?? detector
         try channel.pipeline.syncOperations.addHandler(
-            FirstBytesHandler(
-                self, reception: reception, timeout: limits.recognitionTimeout, logger: logger))
+            ProtocolDetectionHandler(
+                self, detector: detector, timeout: limits.detectionTimeout, logger: logger))
     }
 
-    func enter(_ door: any Door) throws {
-        switch try door.admit(self) {
+    func attach(_ handler: any ProtocolHandler) throws {
+        switch try handler.admit(self) {
         case .unwrapped:
-            try recognize()
+            try detectProtocol()
         case .served(let connection):
             state = .served(connection)
             watchForIdleness()
@@ -106,7 +106,7 @@ package final class PortConnection: @unchecked Sendable {
     }
 
     /// Closes the connection if it is served and has no request in flight.
-    func makeRoom() {
+    func closeIfIdle() {
         guard case .served(let connection) = state, !connection.isBusy else { return }
         connection.shutDownGracefully()
     }
@@ -125,10 +125,10 @@ package final class PortConnection: @unchecked Sendable {
         let mark = connection.requestMark
         if connection.isBusy || mark != lastMark {
             lastMark = mark
-            quietChecks = 0
+            idleChecks = 0
         } else {
-            quietChecks += 1
-            if quietChecks >= Self.checksUntilIdle { connection.shutDownGracefully() }
+            idleChecks += 1
+            if idleChecks >= Self.checksUntilIdle { connection.shutDownGracefully() }
         }
     }
 }

@@ -9,7 +9,7 @@ package struct PortLimits: Sendable, Hashable {
     /// The idle timeout (`connections.max.idle.ms`); it may be exceeded by an eighth.
     package var maxIdleTime: Duration = .seconds(600)
     /// How long a new connection may take to send enough bytes for protocol detection.
-    package var recognitionTimeout: Duration = .seconds(10)
+    package var detectionTimeout: Duration = .seconds(10)
 
     package init() {}
 }

@@ -42,10 +42,10 @@ package final class TLSContext: Sendable {
     ///   - logger: logs a client's failed handshakes, at most once in ten seconds per server.
     /// - Throws: `INVALID_CONFIG` if the files cannot be read or do not match.
     package init(
-        _ role: Role, authorities: String?, certificate: String? = nil, key: String? = nil,
+        _ role: Role, caFile: String?, certificate: String? = nil, key: String? = nil,
         logger: Logger? = nil
     ) throws(Failure) {
-        let paths = [authorities, certificate, key]
+        let paths = [caFile, certificate, key]
         loaded = Mutex(try Self.load(try Self.read(paths), from: paths, as: role))
         self.role = role
         self.logger = logger
@@ -78,21 +78,21 @@ package final class TLSContext: Sendable {
         completion: @escaping (Result<String?, HandshakeFailure>) -> Void
     ) throws {
         let context = loaded.withLock { $0.context }
-        let watch: HandshakeWatch
+        let observer: HandshakeObserver
         switch role {
         case .server:
-            watch = HandshakeWatch(NIOSSLServerHandler(context: context), completion)
+            observer = HandshakeObserver(NIOSSLServerHandler(context: context), completion)
         case .client:
             // Server name indication takes neither an address nor a final dot (RFC 6066).
             let isAddress = (try? SocketAddress(ipAddress: host, port: 0)) != nil
             let name = isAddress ? nil : String(host.dropLast(host.hasSuffix(".") ? 1 : 0))
-            watch = HandshakeWatch(
+            observer = HandshakeObserver(
                 try NIOSSLClientHandler(context: context, serverHostname: name), completion)
-            watch.host = host
+            observer.host = host
             let server = "\(host):\(channel.remoteAddress?.port ?? 0)"
-            watch.onFailure = { self.log($0, with: server) }
+            observer.onFailure = { self.log($0, with: server) }
         }
-        try channel.pipeline.syncOperations.addHandlers(watch.tls, watch)
+        try channel.pipeline.syncOperations.addHandlers(observer.tls, observer)
     }
 
     private func log(_ failure: HandshakeFailure, with server: String) {
@@ -133,7 +133,7 @@ package final class TLSContext: Sendable {
             }
             return value
         }
-        let authorities = try parse(0, "certificate", NIOSSLCertificate.fromPEMBytes)
+        let caCertificates = try parse(0, "certificate", NIOSSLCertificate.fromPEMBytes)
         let chain = try parse(1, "certificate", NIOSSLCertificate.fromPEMBytes)
         let key = try parse(2, "unencrypted private key") {
             try NIOSSLPrivateKey(bytes: $0, format: .pem)
@@ -151,17 +151,17 @@ package final class TLSContext: Sendable {
         switch role {
         case .client(let name):
             configuration.applicationProtocols = [name]
-            configuration.trustRoots = authorities.map { .certificates($0) } ?? .default
+            configuration.trustRoots = caCertificates.map { .certificates($0) } ?? .default
             // `HandshakeObserver` checks the name: NIOSSL would also accept a certificate for the resolved address.
             configuration.certificateVerification = .noHostnameVerification
         case .server(let asks, let requires):
             configuration.applicationProtocols = ["h2", "http/1.1"]
-            configuration.trustRoots = .certificates(authorities ?? [])
+            configuration.trustRoots = .certificates(caCertificates ?? [])
             configuration.certificateVerification =
                 requires ? .noHostnameVerification : asks ? .optionalVerification : .none
         }
         // A chain needs all of its certificates. During a rotation the CA file also holds the old CA, so its newest counts.
-        let times = [authorities?.map(\.notValidAfter).max(), chain?.map(\.notValidAfter).min()]
+        let times = [caCertificates?.map(\.notValidAfter).max(), chain?.map(\.notValidAfter).min()]
         let expiries = zip(paths, times).compactMap { path, time in
             time.map { Expiry(path: path ?? "", time: Int64($0)) }
         }

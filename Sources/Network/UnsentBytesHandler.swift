@@ -17,7 +17,7 @@ package final class UnsentBytesHandler: ChannelOutboundHandler {
     private let account: MemoryAccount
     /// Bytes since the last flush, without those that `shares` count already.
     private var unflushedBytes = 0
-    private var shares: [MemoryBudget.Share] = []
+    private var shares: [MemoryBudget.Reservation] = []
     /// Bytes that were flushed, and not yet reported as sent.
     private var unreportedBytes = 0
     private var writtenBytes = 0
@@ -28,7 +28,7 @@ package final class UnsentBytesHandler: ChannelOutboundHandler {
     }
 
     /// Retains a reservation that covers part of the next flush until those bytes are sent.
-    package func hold(_ share: MemoryBudget.Share) {
+    package func hold(_ share: MemoryBudget.Reservation) {
         shares.append(share)
         unflushedBytes -= share.byteCount
     }

@@ -1,12 +1,10 @@
 package import Configuration
 import Essentials
 package import Logging
-import Metadata
 import NIOCore
 import NIOPosix
 package import NodeCore
 import Network
-import Quorum
 import RPC
 import Storage
 import Synchronization
@@ -18,12 +16,12 @@ package import Telemetry
 package final class ControllerNode: Sendable {
     private enum State {
         case new
-        case running(ControllerParts, NodeListeners)
+        case running(ControllerComponents, NodeListeners)
         case stopped
     }
 
     private let configuration: NodeConfiguration
-    private let measures: NodeMeasures
+    private let measures: NodeMetricsCollector
     private let logger: Logger
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     // Locked because different tasks may start and stop the node.
@@ -38,7 +36,7 @@ package final class ControllerNode: Sendable {
         thresholds: LogThresholds? = nil, logger: Logger
     ) {
         self.configuration = configuration
-        measures = NodeMeasures(
+        measures = NodeMetricsCollector(
             configuration, registry: metrics, thresholds: thresholds, logger: logger)
         self.logger = logger
     }
@@ -60,35 +58,35 @@ package final class ControllerNode: Sendable {
             configuration.metadataLogDirectory, nodeID: configuration.nodeID)
         let security = try NodeSecurity(configuration, logger: logger)
         let loop = group.next()
-        let parts = ControllerParts(
+        let components = ControllerComponents(
             configuration: configuration, properties: properties, eventLoop: loop,
             security: security, measures: measures, logger: logger
         ) { [weak self] in self?.fail($0) }
-        let router = try await loop.submit { try parts.start() }.get()
-        let door = RPCDoor(
+        let router = try await loop.submit { try components.start() }.get()
+        let handler = RPCHandler(
             router, limits: RPCLimits(configuration), log: measures.callLog,
-            callers: security.authenticator,
+            authenticator: security.authenticator,
             logger: logger.of(.connections))
-        measures.add(door.meters)
+        measures.add(handler.meters)
         let listeners: NodeListeners
         do {
             listeners = try await NodeListeners(
-                configuration, doors: [door, door.http1], security: security,
+                configuration, handlers: [handler, handler.http1], security: security,
                 memory: measures.memory, group: group,
                 logger: logger.of(.connections))
             measures.add(listeners)
         } catch {
-            await parts.stop()
+            await components.stop()
             throw error
         }
         let isRunning = state.withLock { state in
             guard case .new = state else { return false }
-            state = .running(parts, listeners)
+            state = .running(components, listeners)
             return true
         }
         if !isRunning {
             await listeners.stop(grace: .zero)
-            await parts.stop()
+            await components.stop()
         }
     }
 
@@ -111,8 +109,8 @@ package final class ControllerNode: Sendable {
         switch old {
         case .stopped: return
         case .new: break
-        case .running(let parts, let listeners):
-            await parts.stop()
+        case .running(let components, let listeners):
+            await components.stop()
             await listeners.stop(grace: .milliseconds(500))
         }
         try? await group.shutdownGracefully()

@@ -9,24 +9,24 @@ import RPC
 /// A node's listeners, and the background tasks that reload its certificates and token signing keys.
 struct NodeListeners: Sendable {
     private static let checkInterval = Duration.seconds(1)
-    private static let pauseBetweenWarnings = Duration.seconds(60)
+    private static let warningInterval = Duration.seconds(60)
 
     private(set) var all: [String: Listener] = [:]
     /// `nil` if no listener has TLS.
     let serverTLS: TLSContext?
     let auditFile: AuditFile?
-    private var upkeep: [Task<Void, Never>] = []
+    private var backgroundTasks: [Task<Void, Never>] = []
 
     /// Starts all configured listeners, each with the same protocol handlers.
     init(
-        _ configuration: NodeConfiguration, doors: [any Door], security: NodeSecurity,
+        _ configuration: NodeConfiguration, handlers: [any ProtocolHandler], security: NodeSecurity,
         memory: MemoryBudget, group: any EventLoopGroup, logger: Logger
     ) async throws {
         serverTLS = security.serverTLS
         let audit = security.authorizer.audit
         auditFile = audit.file
         let tls = security.serverTLS.map { context in
-            TLSDoor(context) {
+            TLSHandler(context) {
                 security.authenticator.identify($0, subject: $1)
             } onFailure: {
                 audit.authenticationFailed($0, by: "tls", "\($1)", event: "TLS handshake failed")
@@ -39,7 +39,8 @@ struct NodeListeners: Sendable {
                 let listener = try await Listener.start(
                     host: address.endpoint.bindHost, port: address.endpoint.port,
                     name: address.name,
-                    entrance: usesTLS ? tls : nil, doors: doors, limits: PortLimits(configuration),
+                    outerHandler: usesTLS ? tls : nil, handlers: handlers,
+                    limits: PortLimits(configuration),
                     memory: memory, group: group, logger: logger)
                 all[address.name] = listener
                 if usesTLS { secured.append(listener) }
@@ -48,9 +49,9 @@ struct NodeListeners: Sendable {
                 throw error
             }
         }
-        upkeep.append(Task { await memory.trimHeapAfterOverloads() })
+        backgroundTasks.append(Task { await memory.trimHeapAfterOverloads() })
         if let context = security.serverTLS {
-            keepUp("the TLS certificates", logger) { [secured] in
+            startPeriodicTask("the TLS certificates", logger) { [secured] in
                 try security.credentials.tls?().reload()
                 guard try context.reload() else { return }
                 logger.notice("reloaded the TLS certificates")
@@ -58,21 +59,21 @@ struct NodeListeners: Sendable {
             }
         }
         if let keys = security.authenticator.tokens?.keys {
-            keepUp("the token signing keys", logger) { try await keys.refresh() }
+            startPeriodicTask("the token signing keys", logger) { try await keys.refresh() }
         }
-        if let file = audit.file { keepUp("the audit log", logger) { file.poll() } }
+        if let file = audit.file { startPeriodicTask("the audit log", logger) { file.poll() } }
     }
 
-    private mutating func keepUp(
-        _ what: String, _ logger: Logger, _ renew: @escaping @Sendable () async throws -> Void
+    private mutating func startPeriodicTask(
+        _ what: String, _ logger: Logger, _ reload: @escaping @Sendable () async throws -> Void
     ) {
         let task = Task {
             var warnings = TokenBucket()
             while !Task.isCancelled {
                 do {
-                    try await renew()
+                    try await reload()
                 } catch {
-                    if warnings.admit(oncePer: Self.pauseBetweenWarnings, now: SystemClock.now) {
+                    if warnings.admit(oncePer: Self.warningInterval, now: SystemClock.now) {
                         logger.warning(
                             "failed to reload \(what); the previous ones remain in use",
                             metadata: ["reason": "\(error)"])
@@ -81,12 +82,12 @@ struct NodeListeners: Sendable {
                 try? await Task.sleep(for: Self.checkInterval)
             }
         }
-        upkeep.append(task)
+        backgroundTasks.append(task)
     }
 
     /// Stops accepting connections and requests, waits up to `grace` for those in flight, and closes.
     func stop(grace: Duration) async {
-        for task in upkeep { task.cancel() }
+        for task in backgroundTasks { task.cancel() }
         await withTaskGroup(of: Void.self) { group in
             for listener in all.values { group.addTask { await listener.stop(grace: grace) } }
         }

@@ -1,7 +1,6 @@
 package import Essentials
 package import Logging
 package import Metadata
-import NIOCore
 import Quorum
 import Synchronization
 

@@ -9,7 +9,7 @@ import Synchronization
 /// Connections to other brokers, one per `Use`, for calls forwarded to a partition leader or a coordinator.
 package final class BrokerPeers: Sendable {
     /// Marks a forwarded call, so that no broker forwards it again.
-    package static let passedOnHeader = "millrace-forwarded"
+    package static let forwardedHeader = "millrace-forwarded"
 
     package enum Use {
         case calls
@@ -38,8 +38,9 @@ package final class BrokerPeers: Sendable {
     // Locked because any connection's event loop may forward a call; held only for a lookup.
     private let peers = Mutex<[Key: Peer]>([:])
 
-    package init(eventLoop: any EventLoop, credentials: CallCredentials = CallCredentials(), logger: Logger)
-    {
+    package init(
+        eventLoop: any EventLoop, credentials: CallCredentials = CallCredentials(), logger: Logger
+    ) {
         self.eventLoop = eventLoop
         self.credentials = credentials
         self.logger = logger
@@ -50,7 +51,8 @@ package final class BrokerPeers: Sendable {
     }
 
     /// Returns the connection to any node, including a controller.
-    package func client(for node: NodeID, host: String, port: Int, _ use: Use = .calls) -> RPCClient {
+    package func client(for node: NodeID, host: String, port: Int, _ use: Use = .calls) -> RPCClient
+    {
         let key = Key(broker: node, use: use)
         let (client, old): (RPCClient, RPCClient?) = peers.withLock { peers in
             let known = peers[key]
@@ -71,27 +73,27 @@ package final class BrokerPeers: Sendable {
     /// Calls `path` on `broker` and completes `call` with the response, converted by `read`.
     ///
     /// - Parameter timeout: capped by the caller's deadline.
-    package func ask<Response: Message, Answer>(
+    package func forward<Response: Message, Output>(
         _ broker: BrokerRegistration, _ path: String, _ request: [ByteBuffer], timeout: Duration,
-        over use: Use = .calls, for call: ServiceCall<Answer>,
-        _ read: @escaping @Sendable (Response) throws(Failure) -> Answer
+        over use: Use = .calls, for call: ServiceCall<Output>,
+        _ read: @escaping @Sendable (Response) throws(Failure) -> Output
     ) {
         var timeout = timeout
         if let deadline = call.deadline {
             // Slightly longer, so that this broker is the one that reports the timeout.
-            let left = Duration.nanoseconds((deadline - call.eventLoop.now).nanoseconds)
-            timeout = min(timeout, max(.zero, left) + .seconds(1))
+            let remaining = Duration.nanoseconds((deadline - call.eventLoop.now).nanoseconds)
+            timeout = min(timeout, max(.zero, remaining) + .seconds(1))
         }
         let trace = call.trace.map { [(TraceContext.header, $0)] } ?? []
         let token = client(for: broker, use).unary(
             path, request,
-            headers: [(Self.passedOnHeader, "1"), call.caller.principal.forwardingHeader] + trace,
+            headers: [(Self.forwardedHeader, "1"), call.caller.principal.forwardingHeader] + trace,
             timeout: timeout
-        ) { answer in
+        ) { result in
             call.complete(
                 Result { () throws(Failure) in
                     try read(
-                        try PayloadEncoding.protobuf.decode(Response.self, from: try answer.get()))
+                        try PayloadEncoding.protobuf.decode(Response.self, from: try result.get()))
                 })
         }
         // Unlike a call that times out, a cancelled one does not make the leader look dead.

@@ -1,5 +1,4 @@
 import Console
-import Essentials
 import NIOCore
 package import RPC
 import Records
@@ -8,7 +7,7 @@ import Records
 package enum ConsolePages {
     static let folder = "/console/"
 
-    private static let ways = ["/", "/console"]
+    private static let redirectPaths = ["/", "/console"]
     private static let contentTypes: [Substring: String] = [
         "html": "text/html; charset=utf-8", "css": "text/css; charset=utf-8",
         "js": "text/javascript; charset=utf-8", "svg": "image/svg+xml",
@@ -24,10 +23,12 @@ package enum ConsolePages {
     ]
 
     /// Whether the path belongs to the console or redirects to it.
-    static func contains(_ path: String) -> Bool { ways.contains(path) || path.hasPrefix(folder) }
+    static func contains(_ path: String) -> Bool {
+        redirectPaths.contains(path) || path.hasPrefix(folder)
+    }
 
     package static func register(in router: inout Router) {
-        for path in ways {
+        for path in redirectPaths {
             router.page(path) { call in
                 // A relative location also works behind a proxy that adds a path prefix.
                 call.respond(

@@ -3,7 +3,6 @@ package import Controller
 package import Essentials
 package import Metadata
 package import Quorum
-import Storage
 
 /// A node's own report of its state.
 package struct NodeDescription: Sendable {
@@ -14,7 +13,10 @@ package struct NodeDescription: Sendable {
     package var problems: [HealthFinding]
     package var disks: [DiskDescription] = []
 
-    package init(clusterID: String, id: NodeID, quorum: QuorumView, image: MetadataImage, problems: [HealthFinding], disks: [DiskDescription] = []) {
+    package init(
+        clusterID: String, id: NodeID, quorum: QuorumView, image: MetadataImage,
+        problems: [HealthFinding], disks: [DiskDescription] = []
+    ) {
         self.clusterID = clusterID
         self.id = id
         self.quorum = quorum
@@ -29,13 +31,15 @@ package struct DiskDescription: Sendable {
     package var path: String
     /// Why the directory is unusable.
     package var error: String?
-    package var room: DiskRoom?
+    package var space: DiskSpace?
     package var timeUntilFull: Duration?
 
-    package init(path: String, error: String? = nil, room: DiskRoom? = nil, timeUntilFull: Duration? = nil) {
+    package init(
+        path: String, error: String? = nil, room: DiskSpace? = nil, timeUntilFull: Duration? = nil
+    ) {
         self.path = path
         self.error = error
-        self.room = room
+        self.space = room
         self.timeUntilFull = timeUntilFull
     }
 }
@@ -47,7 +51,7 @@ extension WireDescribeNodeResponse {
         id = description.id.rawValue
         self.role = role
         version = Release.version
-        quorum = WireQuorumView(description.quorum)
+        quorum = WireQuorumStatus(description.quorum)
         brokers = description.image.brokerDescriptions
         metadataOffset = description.image.nextOffset.rawValue
         problems = description.problems.map(\.text)
@@ -62,7 +66,7 @@ extension WireDescribeNodeResponse {
             var wire = WireDiskDescription()
             wire.path = disk.path
             wire.error = disk.error ?? ""
-            if let room = disk.room { (wire.totalBytes, wire.freeBytes) = (room.total, room.free) }
+            if let room = disk.space { (wire.totalBytes, wire.freeBytes) = (room.total, room.free) }
             if let time = disk.timeUntilFull { wire.fullInSeconds = time.components.seconds }
             return wire
         }

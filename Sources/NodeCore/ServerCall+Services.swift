@@ -9,12 +9,12 @@ extension ServerCall {
     /// - Parameters:
     ///   - mayBeForwarded: whether the client relies on brokers to route the request to the leader.
     ///   - completion: must end this call with the service's result.
-    package func forService<Answer>(
-        mayBePassedOn: Bool = false, completion: @escaping (Result<Answer, Failure>) -> Void
-    ) -> ServiceCall<Answer> {
+    package func forService<Output>(
+        mayBeForwarded: Bool = false, completion: @escaping (Result<Output, Failure>) -> Void
+    ) -> ServiceCall<Output> {
         let call = ServiceCall(
             from: origin, on: eventLoop, deadline: deadline,
-            mayBePassedOn: mayBePassedOn && header(BrokerPeers.passedOnHeader) == nil,
+            mayBeForwarded: mayBeForwarded && header(BrokerPeers.forwardedHeader) == nil,
             trace: trace?.text,
             completion: completion)
         onCancel = { call.cancel() }
@@ -24,20 +24,20 @@ extension ServerCall {
     }
 
     /// Returns a service call whose converted result is the response to this call.
-    package func answering<Answer>(
-        mayBePassedOn: Bool = true, _ convert: @escaping (Answer) throws(Failure) -> some Message
-    ) -> ServiceCall<Answer> {
-        forService(mayBePassedOn: mayBePassedOn) { [self] result in
-            end(with: result) { answer throws(Failure) in respond(try convert(answer)) }
+    package func responding<Output>(
+        mayBeForwarded: Bool = true, _ convert: @escaping (Output) throws(Failure) -> some Message
+    ) -> ServiceCall<Output> {
+        forService(mayBeForwarded: mayBeForwarded) { [self] result in
+            end(with: result) { output throws(Failure) in respond(try convert(output)) }
         }
     }
 
     /// Runs `respond` on success; fails this call if the result is a failure or `respond` throws.
-    package func end<Answer>(
-        with result: Result<Answer, Failure>, _ answer: (Answer) throws(Failure) -> Void
+    package func end<Output>(
+        with result: Result<Output, Failure>, _ respond: (Output) throws(Failure) -> Void
     ) {
         do throws(Failure) {
-            try answer(try result.get())
+            try respond(try result.get())
         } catch {
             fail(error)
         }

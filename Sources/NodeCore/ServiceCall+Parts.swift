@@ -14,20 +14,20 @@ extension ServiceCall {
     package func performParts<Part>(
         count: Int, batchSize: Int = ServiceCall.partsPerBatch,
         _ begin: @escaping (Int, ServiceCall<Part>) -> Void
-    ) where Answer == [Result<Part, Failure>] {
-        guard count > batchSize else { return beginParts(0..<count, begin) }
-        Batches(count: count, batchSize: batchSize, for: self, begin: begin).beginNext()
+    ) where Response == [Result<Part, Failure>] {
+        guard count > batchSize else { return startParts(0..<count, begin) }
+        Batches(count: count, batchSize: batchSize, for: self, begin: begin).startNext()
     }
 
-    fileprivate func beginParts<Part>(
+    fileprivate func startParts<Part>(
         _ indices: Range<Int>, _ begin: (Int, ServiceCall<Part>) -> Void
-    ) where Answer == [Result<Part, Failure>] {
-        let gathering = Gathering<Part>(count: indices.count, for: self)
-        let parts = (0..<indices.count).map { place in
+    ) where Response == [Result<Part, Failure>] {
+        let collector = ResultCollector<Part>(count: indices.count, for: self)
+        let parts = (0..<indices.count).map { slot in
             ServiceCall<Part>(
-                from: caller, on: eventLoop, deadline: deadline, mayBePassedOn: mayBePassedOn,
+                from: caller, on: eventLoop, deadline: deadline, mayBeForwarded: mayBeForwarded,
                 trace: trace
-            ) { gathering.take($0, at: place) }
+            ) { collector.record($0, at: slot) }
         }
         whenCancelled { for part in parts { part.cancel() } }
         for (index, part) in zip(indices, parts) { begin(index, part) }
@@ -61,19 +61,19 @@ private final class Batches<Part: Sendable>: @unchecked Sendable {
         results.reserveCapacity(count)
     }
 
-    func beginNext() {
-        guard !call.isOver else { return }
+    func startNext() {
+        guard !call.isFinished else { return }
         guard results.count < count, call.eventLoop.now < deadline else {
             let failure = Failure(
                 .requestTimedOut, "the request took too long; split it into smaller requests")
             results += repeatElement(.failure(failure), count: count - results.count)
             return call.succeed(results)
         }
-        let batch: ServiceCall<[Result<Part, Failure>]> = call.step { self.take($0) }
-        batch.beginParts(results.count..<min(count, results.count + batchSize), begin)
+        let batch: ServiceCall<[Result<Part, Failure>]> = call.step { self.record($0) }
+        batch.startParts(results.count..<min(count, results.count + batchSize), begin)
     }
 
-    private func take(_ batch: [Result<Part, Failure>]) {
+    private func record(_ batch: [Result<Part, Failure>]) {
         for result in batch {
             results.append(
                 result.mapError { failure in
@@ -82,26 +82,26 @@ private final class Batches<Part: Sendable>: @unchecked Sendable {
                     return failure
                 })
         }
-        call.eventLoop.executeYielding { self.beginNext() }
+        call.eventLoop.executeYielding { self.startNext() }
     }
 }
 
 /// Collects the results of a call's parts; used only on the caller's event loop.
-package final class Gathering<Answer: Sendable> {
-    private let call: ServiceCall<[Result<Answer, Failure>]>
-    private var answers: [Result<Answer, Failure>?]
+package final class ResultCollector<Response: Sendable> {
+    private let call: ServiceCall<[Result<Response, Failure>]>
+    private var responses: [Result<Response, Failure>?]
     private var missing: Int
 
-    package init(count: Int, for call: ServiceCall<[Result<Answer, Failure>]>) {
+    package init(count: Int, for call: ServiceCall<[Result<Response, Failure>]>) {
         self.call = call
-        answers = Array(repeating: nil, count: count)
+        responses = Array(repeating: nil, count: count)
         missing = count
         if count == 0 { call.succeed([]) }
     }
 
-    package func take(_ answer: Result<Answer, Failure>, at index: Int) {
-        answers[index] = answer
+    package func record(_ response: Result<Response, Failure>, at index: Int) {
+        responses[index] = response
         missing -= 1
-        if missing == 0 { call.succeed(answers.compactMap(\.self)) }
+        if missing == 0 { call.succeed(responses.compactMap(\.self)) }
     }
 }

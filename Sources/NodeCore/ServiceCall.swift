@@ -10,7 +10,7 @@ package import NIOCore
 ///   reaches the handler on the caller's event loop, and never after `cancel`.
 /// - A service stops abandoned work in the closure that it passes to `whenCancelled`.
 /// - Infrequent lookups are async functions instead, such as `MetadataService.describe`.
-package final class ServiceCall<Answer: Sendable>: @unchecked Sendable {
+package final class ServiceCall<Response: Sendable>: @unchecked Sendable {
     // Sendable: `completion` and `onCancel` are used only on `eventLoop`, and everything else is constant.
 
     package let caller: Caller
@@ -19,36 +19,36 @@ package final class ServiceCall<Answer: Sendable>: @unchecked Sendable {
     /// When the caller stops waiting; `nil` if it waits indefinitely.
     package let deadline: NIODeadline?
     /// False if the caller locates leaders itself, or is a broker that has already forwarded the call.
-    package let mayBePassedOn: Bool
+    package let mayBeForwarded: Bool
     /// The caller's W3C `traceparent`.
     let trace: String?
     /// `nil` once the call is finished.
-    private var completion: ((Result<Answer, Failure>) -> Void)?
+    private var completion: ((Result<Response, Failure>) -> Void)?
     private var onCancel: (() -> Void)?
 
     /// - Parameter completion: called once on `eventLoop`, unless the call is cancelled.
     package init(
         from caller: Caller, on eventLoop: any EventLoop, deadline: NIODeadline? = nil,
-        mayBePassedOn: Bool = false, trace: String? = nil,
-        completion: @escaping (Result<Answer, Failure>) -> Void
+        mayBeForwarded: Bool = false, trace: String? = nil,
+        completion: @escaping (Result<Response, Failure>) -> Void
     ) {
         self.caller = caller
         self.eventLoop = eventLoop
         self.deadline = deadline
-        self.mayBePassedOn = mayBePassedOn
+        self.mayBeForwarded = mayBeForwarded
         self.trace = trace
         self.completion = completion
     }
 
     /// Whether the call has been completed or cancelled; read on the caller's event loop.
-    package var isOver: Bool {
+    package var isFinished: Bool {
         eventLoop.preconditionInEventLoop()
         return completion == nil
     }
 
     // MARK: For the service, on any thread
 
-    package func complete(_ result: Result<Answer, Failure>) {
+    package func complete(_ result: Result<Response, Failure>) {
         guard eventLoop.inEventLoop else {
             return eventLoop.execute { [self] in complete(result) }
         }
@@ -58,7 +58,7 @@ package final class ServiceCall<Answer: Sendable>: @unchecked Sendable {
         completion?(result)
     }
 
-    package func succeed(_ answer: Answer) { complete(.success(answer)) }
+    package func succeed(_ response: Response) { complete(.success(response)) }
 
     package func fail(_ error: Failure) { complete(.failure(error)) }
 
@@ -101,12 +101,13 @@ extension Duration {
 extension ServiceCall {
     /// Returns a child call whose `completion` runs on the caller's event loop.
     package func part<Part>(
-        as caller: Caller? = nil, mayBePassedOn: Bool? = nil,
+        as caller: Caller? = nil, mayBeForwarded: Bool? = nil,
         _ completion: @escaping (Result<Part, Failure>) -> Void
     ) -> ServiceCall<Part> {
         let part = ServiceCall<Part>(
             from: caller ?? self.caller, on: eventLoop, deadline: deadline,
-            mayBePassedOn: mayBePassedOn ?? self.mayBePassedOn, trace: trace, completion: completion
+            mayBeForwarded: mayBeForwarded ?? self.mayBeForwarded, trace: trace,
+            completion: completion
         )
         whenCancelled { part.cancel() }
         return part
@@ -124,9 +125,11 @@ extension ServiceCall {
     }
 
     /// Returns a child call whose converted response completes this call.
-    package func converting<Part>(_ convert: @escaping (Part) throws(Failure) -> Answer) -> ServiceCall<
-        Part
-    > {
+    package func converting<Part>(_ convert: @escaping (Part) throws(Failure) -> Response)
+        -> ServiceCall<
+            Part
+        >
+    {
         step { [self] part throws(Failure) in succeed(try convert(part)) }
     }
 
@@ -134,14 +137,15 @@ extension ServiceCall {
     ///
     /// Must be called on the caller's event loop.
     package func gather<Source, Item>(
-        _ sources: [Source], _ ask: @escaping (Source, ServiceCall<[Item]>) -> Void
-    ) where Answer == [Item] {
-        let parts: ServiceCall<[Result<[Item], Failure>]> = converting { answers throws(Failure) in
+        _ sources: [Source], _ start: @escaping (Source, ServiceCall<[Item]>) -> Void
+    ) where Response == [Item] {
+        let parts: ServiceCall<[Result<[Item], Failure>]> = converting {
+            responses throws(Failure) in
             var all: [Item] = []
-            for answer in answers { all += try answer.get() }
+            for response in responses { all += try response.get() }
             return all
         }
-        parts.performParts(count: sources.count) { index, part in ask(sources[index], part) }
+        parts.performParts(count: sources.count) { index, part in start(sources[index], part) }
     }
 }
 
@@ -149,9 +153,9 @@ extension ServiceCall {
     /// Creates a forwardable call from a component of this broker.
     package convenience init(
         node part: AnyObject, on eventLoop: any EventLoop,
-        _ completion: @escaping (Result<Answer, Failure>) -> Void
+        _ completion: @escaping (Result<Response, Failure>) -> Void
     ) {
-        self.init(from: .node(part), on: eventLoop, mayBePassedOn: true, completion: completion)
+        self.init(from: .node(part), on: eventLoop, mayBeForwarded: true, completion: completion)
     }
 }
 
@@ -159,6 +163,6 @@ extension Caller {
     /// The identity of a component of this broker that calls a service.
     package static func node(_ part: AnyObject) -> Caller {
         Caller(address: "this broker", listener: "", connection: ObjectIdentifier(part))
-            .known(as: .node, by: .node)
+            .authenticated(as: .node, by: .node)
     }
 }

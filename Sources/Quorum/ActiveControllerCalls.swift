@@ -12,15 +12,15 @@ package import NIOCore
 /// `@unchecked Sendable`: all state is touched on `eventLoop` only.
 package final class ActiveControllerCalls: @unchecked Sendable {
     /// Sends a request to a controller, and completes once, on the event loop.
-    package typealias Send<Answer> =
+    package typealias Send<Response> =
         @Sendable (
             _ controller: Endpoint, _ timeout: Duration,
-            _ answered: @escaping @Sendable (Result<Answer, Failure>) -> Void
+            _ answered: @escaping @Sendable (Result<Response, Failure>) -> Void
         ) -> Void
 
     /// The timeout for callers that set no deadline.
-    private static let patience = TimeAmount.seconds(10)
-    private static let pause = TimeAmount.milliseconds(30)
+    private static let defaultTimeout = TimeAmount.seconds(10)
+    private static let retryBackoff = TimeAmount.milliseconds(30)
 
     package let eventLoop: any EventLoop
     private let leader: () -> Endpoint?
@@ -44,7 +44,7 @@ package final class ActiveControllerCalls: @unchecked Sendable {
 
     /// Returns a deadline slightly before the caller's, so that the caller gets the reason instead of a timeout.
     package func deadline(ofCaller deadline: NIODeadline?) -> NIODeadline {
-        guard let deadline else { return eventLoop.now + Self.patience }
+        guard let deadline else { return eventLoop.now + Self.defaultTimeout }
         let left = max((deadline - eventLoop.now).nanoseconds, 0)
         return deadline - min(.milliseconds(200), .nanoseconds(left / 5))
     }
@@ -56,10 +56,10 @@ package final class ActiveControllerCalls: @unchecked Sendable {
     ///     responds and returns `true`.
     ///   - completion: called once on the event loop, unless the request was served here. After a failure that is not
     ///     `isUnprocessed`, the request may have taken effect.
-    package func make<Answer: Sendable>(
+    package func make<Response: Sendable>(
         by deadline: NIODeadline, orServe serveHere: (@Sendable () -> Bool)? = nil,
-        send: @escaping Send<Answer>,
-        completion: @escaping @Sendable (Result<Answer, Failure>) -> Void
+        send: @escaping Send<Response>,
+        completion: @escaping @Sendable (Result<Response, Failure>) -> Void
     ) {
         eventLoop.preconditionInEventLoop()
         if let serveHere, serveHere() { return }
@@ -73,7 +73,7 @@ package final class ActiveControllerCalls: @unchecked Sendable {
                             + "run `millrace quorum status` for details and next steps")))
         }
         let retry = { @Sendable [self] in
-            _ = eventLoop.scheduleTask(in: Self.pause) {
+            _ = eventLoop.scheduleTask(in: Self.retryBackoff) {
                 self.make(by: deadline, orServe: serveHere, send: send, completion: completion)
             }
         }

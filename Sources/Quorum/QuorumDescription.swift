@@ -87,6 +87,6 @@ package struct QuorumView: Sendable, Hashable {
     package struct KnownVoter: Sendable, Hashable {
         package var voter: Voter
         /// The time since the last contact; `nil` if there was none since the start.
-        package var silence: Duration?
+        package var timeSinceContact: Duration?
     }
 }

@@ -9,11 +9,11 @@ package enum QuorumError: Error, Hashable, Sendable {
     /// The records of one change exceed the batch size limit.
     case batchTooLarge(bytes: Int, limit: Int)
     /// The `quorum-state` file is unusable.
-    case damagedState(path: String, reason: String)
+    case corruptState(path: String, reason: String)
     /// Durable records are no longer readable.
-    case damagedLog(path: String, at: Offset)
+    case corruptLog(path: String, at: Offset)
     /// A snapshot is incomplete or corrupt.
-    case damagedSnapshot(path: String, reason: String)
+    case corruptSnapshot(path: String, reason: String)
     /// The log's prefix was removed, and the snapshot that covers it is missing.
     ///
     /// A start of 0 means that both the log and the bootstrap snapshot are missing.
@@ -50,12 +50,12 @@ extension QuorumError: CustomStringConvertible {
         case .batchTooLarge(let bytes, let limit):
             "a change of \(bytes) bytes exceeds the batch size limit of \(limit) bytes; "
                 + "split it into smaller changes"
-        case .damagedState(let path, let reason):
+        case .corruptState(let path, let reason):
             "\(path) is corrupt (\(reason)), so this node's earlier votes are unknown; restore the "
                 + "file, or replace this controller's disk and reformat it"
-        case .damagedLog(let path, let offset):
+        case .corruptLog(let path, let offset):
             "the metadata log in \(path) is corrupt at offset \(offset); " + Self.replacement
-        case .damagedSnapshot(let path, let reason):
+        case .corruptSnapshot(let path, let reason):
             "\(path) is corrupt (\(reason)); " + Self.replacement
         case .missingSnapshot(let folder, let start) where start == 0:
             "the metadata log in \(folder) is missing, but this controller took part in elections; "
@@ -95,7 +95,7 @@ extension QuorumError {
         case .unknownOutcome: .requestTimedOut
         case .otherCluster: .inconsistentClusterID
         case .invalidOptions: .invalidConfig
-        case .damagedState, .damagedLog, .damagedSnapshot, .missingSnapshot, .unreadable, .storage,
+        case .corruptState, .corruptLog, .corruptSnapshot, .missingSnapshot, .unreadable, .storage,
             .diverged, .replacedQuorum:
             .kafkaStorageError
         }
@@ -104,10 +104,10 @@ extension QuorumError {
 
 extension QuorumError {
     /// Whether the metadata log or a snapshot is corrupt or missing, and must be refetched.
-    var isOfMetadataFiles: Bool {
+    var requiresRefetch: Bool {
         switch self {
-        case .damagedLog, .damagedSnapshot, .missingSnapshot: true
-        case .notLeader, .stopped, .batchTooLarge, .damagedState, .unreadable, .invalidOptions,
+        case .corruptLog, .corruptSnapshot, .missingSnapshot: true
+        case .notLeader, .stopped, .batchTooLarge, .corruptState, .unreadable, .invalidOptions,
             .storage, .otherCluster, .diverged, .replacedQuorum, .refused, .unknownOutcome:
             false
         }
@@ -115,10 +115,10 @@ extension QuorumError {
 }
 
 extension LogError {
-    var isDamage: Bool {
+    var isCorruption: Bool {
         switch self {
-        case .damaged, .corruptBatch, .missingRecords: true
-        case .io, .offline, .offsetOutOfRange, .refused, .producer, .notContiguous, .epochFell,
+        case .corrupt, .corruptBatch, .missingRecords: true
+        case .io, .offline, .offsetOutOfRange, .refused, .producer, .notContiguous, .epochDecreased,
             .epochTooNew, .inUse, .unexpectedFile, .closed:
             false
         }

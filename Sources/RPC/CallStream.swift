@@ -11,7 +11,7 @@ protocol CallStream: AnyObject {
     var isHeaderListTooLong: Bool { get }
     /// Whether the stream supports the trailers that gRPC needs.
     var carriesGRPC: Bool { get }
-    var isLeftByPeer: Bool { get }
+    var isClosedByPeer: Bool { get }
     /// Whether the stream still retains its call, and will release the call's header fields when it closes.
     var isAttached: Bool { get }
     var hasSentHeaders: Bool { get }
@@ -52,7 +52,7 @@ extension HTTP2Stream: CallStream {
 }
 
 /// The transport of one client connection's calls.
-protocol CallCarrier: AnyObject {
+protocol CallTransport: AnyObject {
     /// The calls in flight.
     var calls: [ServerCall] { get }
     var isBusy: Bool { get }
@@ -66,7 +66,7 @@ protocol CallCarrier: AnyObject {
     func shutDownGracefully()
 }
 
-extension HTTP2Connection: CallCarrier {
+extension HTTP2Connection: CallTransport {
     var calls: [ServerCall] { streams.compactMap { $0.delegate as? ServerCall } }
     var isBusy: Bool { !streams.isEmpty }
     var callMark: Int { Int(newestStreamID) }

@@ -5,7 +5,7 @@ import SwiftProtobuf
 /// The innermost JSON value that fails to decode, found by decoding one member or element at a time.
 struct JSONFault {
     /// The value's path, such as `changes[0].operation`; empty for the message itself.
-    private(set) var place = ""
+    private(set) var path = ""
     /// The value's own text.
     private(set) var value: ByteBuffer
     /// The JSON text around the value.
@@ -25,7 +25,7 @@ struct JSONFault {
             guard let inner = try parts().first(where: { !$0.canBeRead(as: type) }) else { break }
             self = inner
         }
-        if place.isEmpty { return nil }
+        if path.isEmpty { return nil }
     }
 
     private func canBeRead<M: Message>(as type: M.Type) -> Bool {
@@ -41,7 +41,7 @@ struct JSONFault {
                     var quoted = ByteBuffer()
                     quoted.writeJSONString(name.utf8)
                     var part = self
-                    part.place += place.isEmpty ? name : ".\(name)"
+                    part.path += path.isEmpty ? name : ".\(name)"
                     part.head += "{\(String(buffer: quoted)):"
                     part.tail = "}" + tail
                     part.value = try reader.readText()
@@ -50,7 +50,7 @@ struct JSONFault {
             case .array:
                 try reader.readArray { reader throws(Failure) in
                     var part = self
-                    part.place += "[\(parts.count)]"
+                    part.path += "[\(parts.count)]"
                     part.head += "["
                     part.tail = "]" + tail
                     part.value = try reader.readText()

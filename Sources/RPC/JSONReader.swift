@@ -266,13 +266,13 @@ package struct JSONReader {
     }
 
     /// Returns a syntax error with the current line and column.
-    private func syntaxError(_ flaw: String) -> Failure {
+    private func syntaxError(_ reason: String) -> Failure {
         let before = bytes[..<position]
         let line = before.count { $0 == 0x0a } + 1
         let column = position - (before.lastIndex(of: 0x0a) ?? -1)
         return Failure(
             .invalidRequest,
-            "the request is not valid JSON: \(flaw) (line \(line), column \(column))")
+            "the request is not valid JSON: \(reason) (line \(line), column \(column))")
     }
 }
 

@@ -23,9 +23,9 @@ extension PayloadEncoding {
                 return try M(jsonUTF8Bytes: ProtobufBytes(bytes))
             }
         } catch {
-            var flaw = "\(error)"
-            if self == .json { flaw = try describe(error, in: bytes, as: type) }
-            throw Failure(.invalidRequest, "the request is not a \(M.protoMessageName): \(flaw)")
+            var reason = "\(error)"
+            if self == .json { reason = try describe(error, in: bytes, as: type) }
+            throw Failure(.invalidRequest, "the request is not a \(M.protoMessageName): \(reason)")
         }
     }
 
@@ -54,7 +54,7 @@ extension PayloadEncoding {
         let fault = try JSONFault(in: text, of: type)
         let error = error as? JSONDecodingError
         if case .unknownField(let name)? = error {
-            return "unknown field \"\(fault?.place ?? name)\""
+            return "unknown field \"\(fault?.path ?? name)\""
         }
         guard let fault else { return error.map { "\($0)" } ?? "it can't be decoded" }
         let value =
@@ -69,6 +69,6 @@ extension PayloadEncoding {
             default:
                 "of the type that the .proto file declares"
             }
-        return "`\(fault.place)` has to be \(expected), not \(value)"
+        return "`\(fault.path)` has to be \(expected), not \(value)"
     }
 }

@@ -23,7 +23,7 @@ package struct RPCLimits: Sendable, Hashable {
     /// Calls that may wait for a client's connection.
     package var maxWaitingCalls = 10_000
     /// How long a call waits at the peer's stream limit before the client opens a new connection.
-    package var maxWaitForRoom: Duration = .milliseconds(50)
+    package var maxStreamWait: Duration = .milliseconds(50)
     /// How long a client's attempt to connect may take.
     package var connectTimeout: Duration = .seconds(3)
     /// The idle time after which a keepalive PING is sent.

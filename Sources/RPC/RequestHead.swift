@@ -1,6 +1,5 @@
 import Essentials
 import HTTP2
-import NIOCore
 
 /// A request's header fields, parsed in one pass.
 struct RequestHead {

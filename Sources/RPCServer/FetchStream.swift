@@ -24,23 +24,23 @@ final class FetchStream: @unchecked Sendable {
     private let callLoop: any EventLoop
     private let replica: Replica
     private let maxBytes: Int
-    private let standing: @Sendable () -> BrokerStanding
+    private let status: @Sendable () -> BrokerSessionStatus
     /// `nil` for the compact form.
     private let readable: ReadableFetch?
     /// Returns a redirect to a preferred read replica, if there is one; called on the replica's event loop.
     private let redirection: @Sendable (FetchRecordsRequest) -> FetchOutcome?
-    private var nextQuestion = NIODeadline.uptimeNanoseconds(0)
+    private var nextRedirectCheck = NIODeadline.uptimeNanoseconds(0)
     private var request: FetchRecordsRequest
-    private var hasAnswered = false
+    private var hasResponded = false
     private var phase = Phase.idle
 
-    private static let questionInterval = TimeAmount.minutes(5)
+    private static let redirectCheckInterval = TimeAmount.minutes(5)
     /// How long this replica may take to reach an offset that the consumer has already read elsewhere.
-    private static let patience = Duration.milliseconds(500)
+    private static let catchUpTimeout = Duration.milliseconds(500)
 
     init(
         _ request: FetchRecordsRequest, from replica: Replica, maxBytes: Int, call: ServerCall,
-        standing: @escaping @Sendable () -> BrokerStanding = { BrokerStanding() },
+        status: @escaping @Sendable () -> BrokerSessionStatus = { BrokerSessionStatus() },
         readable: ReadableFetch? = nil,
         redirection: @escaping @Sendable (FetchRecordsRequest) -> FetchOutcome? = { _ in nil }
     ) {
@@ -48,13 +48,13 @@ final class FetchStream: @unchecked Sendable {
         callLoop = call.eventLoop
         self.replica = replica
         self.maxBytes = maxBytes
-        self.standing = standing
+        self.status = status
         self.readable = readable
         self.redirection = redirection
         self.request = request
         // The first response does not wait for records, so that the consumer learns the high watermark.
         self.request.minBytes = 0
-        if request.minHighWatermark == nil { self.request.maxWait = Self.patience }
+        if request.minHighWatermark == nil { self.request.maxWait = Self.catchUpTimeout }
     }
 
     func start() {
@@ -69,13 +69,13 @@ final class FetchStream: @unchecked Sendable {
             callLoop.runNow { self.fetched(result) }
         }
         let fetch = PendingFetch(
-            request, from: replica, maxBytes: maxBytes, waitsForever: hasAnswered,
-            owner: call.connectionID, standing: standing, completion: completion)
+            request, from: replica, maxBytes: maxBytes, waitsForever: hasResponded,
+            owner: call.connectionID, brokerStatus: status, completion: completion)
         phase = .fetching(fetch)
-        let asks = callLoop.now >= nextQuestion
-        if asks { nextQuestion = callLoop.now + Self.questionInterval }
+        let checksRedirect = callLoop.now >= nextRedirectCheck
+        if checksRedirect { nextRedirectCheck = callLoop.now + Self.redirectCheckInterval }
         replica.eventLoop.runNow { [request, redirection] in
-            if asks, let outcome = redirection(request) {
+            if checksRedirect, let outcome = redirection(request) {
                 completion(.success(outcome))
             } else {
                 fetch.start()
@@ -88,7 +88,7 @@ final class FetchStream: @unchecked Sendable {
         do throws(Failure) {
             let outcome = try result.get()
             guard let readable else {
-                return send(outcome.pieces, of: outcome, next: outcome.end)
+                return send(outcome.buffers, of: outcome, next: outcome.end)
             }
             phase = .converting(
                 readable.convert(
@@ -100,26 +100,26 @@ final class FetchStream: @unchecked Sendable {
     }
 
     private func converted(
-        _ result: Result<ReadableFetch.Answer, Failure>, from outcome: FetchOutcome
+        _ result: Result<ReadableFetch.Response, Failure>, from outcome: FetchOutcome
     ) {
         guard case .converting = phase else { return }
         do throws(Failure) {
-            let answer = try result.get()
-            send([answer.message], of: outcome, next: answer.next)
+            let response = try result.get()
+            send([response.message], of: outcome, next: response.next)
         } catch {
             fail(error)
         }
     }
 
-    private func send(_ answer: [ByteBuffer], of outcome: FetchOutcome, next: Offset?) {
+    private func send(_ response: [ByteBuffer], of outcome: FetchOutcome, next: Offset?) {
         request.offset = max(request.offset, next ?? request.offset)
         // P20: the next fetch carries the last epoch read, so a truncation of this replica is detected.
-        request.lastReadEpoch = outcome.lastEpoch ?? request.lastReadEpoch
+        request.lastFetchedEpoch = outcome.lastEpoch ?? request.lastFetchedEpoch
         request.minHighWatermark = nil
         request.minBytes = 1
-        hasAnswered = true
+        hasResponded = true
         phase = .idle
-        call.send(answer, holding: outcome.share)
+        call.send(response, holding: outcome.reservation)
         if outcome.preferredReplica != nil {
             close()
             return call.finish()

@@ -99,8 +99,8 @@ extension ProduceRequestView {
                 }
                 try reader.readArray { reader throws(Failure) in
                     try Self.count(&count)
-                    let place = "records[\(number)].headers[\(record.headers.count)]"
-                    record.headers.append(try header(&reader, place))
+                    let path = "records[\(number)].headers[\(record.headers.count)]"
+                    record.headers.append(try header(&reader, path))
                 }
             // `offset` is ignored, so that fetched records can be produced again unchanged.
             default: try reader.skipValue()
@@ -110,21 +110,21 @@ extension ProduceRequestView {
     }
 
     private static func header(
-        _ reader: inout JSONReader, _ place: String
+        _ reader: inout JSONReader, _ path: String
     ) throws(Failure) -> RecordHeader {
         var header = RecordHeader(name: "", value: nil)
-        try reader.fields(of: place, in: ["name", "value"]) { reader, name throws(Failure) in
+        try reader.fields(of: path, in: ["name", "value"]) { reader, name throws(Failure) in
             if name == "name" {
-                header.name = String(buffer: try reader.string("\(place).name"))
+                header.name = String(buffer: try reader.string("\(path).name"))
             } else {
-                header.value = try payload(&reader, "\(place).value")
+                header.value = try payload(&reader, "\(path).value")
             }
         }
         return header
     }
 
     private static func payload(
-        _ reader: inout JSONReader, _ place: @autoclosure () -> String
+        _ reader: inout JSONReader, _ path: @autoclosure () -> String
     ) throws(Failure) -> ByteBuffer {
         let kind = try reader.peek()
         guard kind == .object else {
@@ -132,7 +132,7 @@ extension ProduceRequestView {
             let given = JSONReader.excerpt(of: try reader.readText()) ?? "…"
             throw Failure(
                 .invalidRequest,
-                "`\(place())` must state its format: {\"\(form)\": \(given)} instead of"
+                "`\(path())` must state its format: {\"\(form)\": \(given)} instead of"
                     + " \(given) (the formats are text, json, and bytes in base64)")
         }
         var stored: ByteBuffer?
@@ -141,25 +141,25 @@ extension ProduceRequestView {
             if name != "json", try reader.peek() == .null { return try reader.skipValue() }
             let payload: ByteBuffer
             switch name {
-            case "text": payload = try reader.string("\(place()).text")
-            case "bytes": payload = try reader.base64("\(place()).bytes")
+            case "text": payload = try reader.string("\(path()).text")
+            case "bytes": payload = try reader.base64("\(path()).bytes")
             case "json": payload = try reader.readText()
             default:
                 throw Failure(
                     .invalidRequest,
-                    "`\(place())` has no field \"\(name)\": it needs text, json or bytes, such as"
+                    "`\(path())` has no field \"\(name)\": it needs text, json or bytes, such as"
                         + #" {"text": "hello"}"#)
             }
             guard stored == nil else {
                 throw Failure(
-                    .invalidRequest, "`\(place())` has more than one of text, json and bytes")
+                    .invalidRequest, "`\(path())` has more than one of text, json and bytes")
             }
             stored = payload
         }
         guard let stored else {
             throw Failure(
                 .invalidRequest,
-                "`\(place())` needs text, json or bytes, such as {\"text\": \"hello\"}; omit the"
+                "`\(path())` needs text, json or bytes, such as {\"text\": \"hello\"}; omit the"
                     + " field for null")
         }
         return stored
@@ -169,17 +169,17 @@ extension ProduceRequestView {
 extension JSONReader {
     /// Calls `field` with the lowerCamelCase name of each non-null field of an object; fails on a field not in `names`.
     fileprivate mutating func fields(
-        of place: @autoclosure () -> String, in names: [String],
+        of path: @autoclosure () -> String, in names: [String],
         _ field: (inout JSONReader, String) throws(Failure) -> Void
     ) throws(Failure) {
-        guard try peek() == .object else { throw try mismatch(place(), "an object") }
+        guard try peek() == .object else { throw try mismatch(path(), "an object") }
         try readObject { reader, name throws(Failure) in
             // The snake_case names of the .proto file are accepted too.
             let known = names.contains(name) ? name : Self.lowerCamelCase(name)
             guard names.contains(known) else {
                 throw Failure(
                     .invalidRequest,
-                    "unknown field \"\(name)\" in \(place()); valid fields: \(names.joined(separator: ", "))"
+                    "unknown field \"\(name)\" in \(path()); valid fields: \(names.joined(separator: ", "))"
                 )
             }
             if try reader.peek() == .null {
@@ -196,45 +196,45 @@ extension JSONReader {
     }
 
     fileprivate mutating func string(
-        _ place: @autoclosure () -> String
+        _ path: @autoclosure () -> String
     ) throws(Failure) -> ByteBuffer {
-        guard try peek() == .string else { throw try mismatch(place(), "a string") }
+        guard try peek() == .string else { throw try mismatch(path(), "a string") }
         return try readString()
     }
 
     /// Reads an integer given as a number or a string.
     fileprivate mutating func integer<Value: FixedWidthInteger>(
-        _ place: @autoclosure () -> String
+        _ path: @autoclosure () -> String
     ) throws(Failure) -> Value {
         let kind = try peek()
         guard kind == .number || kind == .string else {
-            throw try mismatch(place(), "a whole number")
+            throw try mismatch(path(), "a whole number")
         }
         let start = self
         let text = String(buffer: kind == .string ? try readString() : try readText())
         if let value = Value(text) ?? Double(text).flatMap({ Value(exactly: $0) }) { return value }
         self = start
-        throw try mismatch(place(), "a whole number from \(Value.min) to \(Value.max)")
+        throw try mismatch(path(), "a whole number from \(Value.min) to \(Value.max)")
     }
 
     fileprivate mutating func base64(
-        _ place: @autoclosure () -> String
+        _ path: @autoclosure () -> String
     ) throws(Failure) -> ByteBuffer {
         let start = self
-        guard let data = [UInt8](base64Digits: Array(buffer: try string(place()))) else {
+        guard let data = [UInt8](base64Digits: Array(buffer: try string(path()))) else {
             self = start
-            throw try mismatch(place(), "bytes in base64")
+            throw try mismatch(path(), "bytes in base64")
         }
         return ByteBuffer(bytes: data)
     }
 
     /// Returns an error that names the expected and the actual value.
     fileprivate mutating func mismatch(
-        _ place: String, _ expected: String
+        _ path: String, _ expected: String
     ) throws(Failure) -> Failure {
         let kind = try peek()
         let given = Self.excerpt(of: try readText()) ?? kind.rawValue
-        return Failure(.invalidRequest, "`\(place)` has to be \(expected), not \(given)")
+        return Failure(.invalidRequest, "`\(path)` has to be \(expected), not \(given)")
     }
 
     /// Returns the text if it is short enough for an error message.

@@ -14,7 +14,7 @@ extension ProduceRequestView {
                 try Self.count(&count)
                 records.append(try Self.record(record, &count))
             } else {
-                guard take(field.number, field.value) else { throw Self.malformed }
+                guard decodeField(field.number, field.value) else { throw Self.malformed }
             }
         }
         if reader.isMalformed { throw Self.malformed }

@@ -42,7 +42,7 @@ struct ProduceRequestView: Sendable {
         var fieldCount = 0
         while let field = reader.nextField() {
             fieldCount += 1
-            guard field.number != 5, fieldCount <= 16, take(field.number, field.value) else {
+            guard field.number != 5, fieldCount <= 16, decodeField(field.number, field.value) else {
                 return nil
             }
         }
@@ -50,7 +50,7 @@ struct ProduceRequestView: Sendable {
     }
 
     /// Decodes one field other than `records`; returns `false` if it is malformed.
-    mutating func take(_ number: Int, _ value: ProtobufReader.Value) -> Bool {
+    mutating func decodeField(_ number: Int, _ value: ProtobufReader.Value) -> Bool {
         switch (number, value) {
         case (1, .bytes(let bytes)):
             guard bytes.isUTF8 else { return false }
@@ -82,7 +82,7 @@ struct ProduceRequestView: Sendable {
     }
 
     /// - Throws: `INVALID_REQUEST` for an inconsistent combination of options.
-    func terms() throws(Failure) -> WriteTerms {
+    func appendOptions() throws(Failure) -> AppendOptions {
         guard partition != nil || expectedEnd == nil && expectedLastSequence == nil else {
             throw Failure(
                 .invalidRequest,
@@ -91,7 +91,7 @@ struct ProduceRequestView: Sendable {
         guard producerID != nil || expectedLastSequence == nil else {
             throw Failure(.invalidRequest, "`expected_last_sequence` requires a `producer_id`")
         }
-        return WriteTerms(
+        return AppendOptions(
             transactionalID: transactionalID.isEmpty ? nil : transactionalID,
             producer: try producerID.map { id throws(Failure) in
                 try ProducerEpoch(checking: id, producerEpoch)

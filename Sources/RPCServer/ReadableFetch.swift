@@ -8,7 +8,7 @@ import Replicas
 
 /// Encodes fetch responses in the readable form, off the event loops because the decompressed size is unknown.
 struct ReadableFetch: Sendable {
-    struct Answer: Sendable {
+    struct Response: Sendable {
         var message: ByteBuffer
         /// The next offset to fetch, past any skipped records; `nil` if nothing was read.
         var next: Offset?
@@ -22,26 +22,26 @@ struct ReadableFetch: Sendable {
     func convert(
         _ outcome: FetchOutcome, from offset: Offset, for connection: ObjectIdentifier,
         on eventLoop: any EventLoop,
-        completion: @escaping @Sendable (Result<Answer, Failure>) -> Void
+        completion: @escaping @Sendable (Result<Response, Failure>) -> Void
     ) -> RecordWorkers.Ticket {
         workers.perform(
             for: connection, maxBytes: Compression.maxDecompressedBytes, on: eventLoop
         ) {
-            Result { () throws(Failure) in try answer(outcome, from: offset) }
+            Result { () throws(Failure) in try encode(outcome, from: offset) }
         } then: { result in
             if let result { completion(result) }
         }
     }
 
-    private func answer(
+    private func encode(
         _ outcome: FetchOutcome, from offset: Offset
-    ) throws(Failure) -> Answer {
+    ) throws(Failure) -> Response {
         var response = WireFetchResponse()
         response.highWatermark = outcome.highWatermark.rawValue
         response.logStartOffset = outcome.logStartOffset.rawValue
         response.leaderEpoch = outcome.leaderEpoch.rawValue
         if let end = outcome.lastStableOffset { response.lastStableOffset = end.rawValue }
-        response.unconfirmedMs = outcome.unconfirmedMilliseconds
+        response.stalenessMs = outcome.stalenessMilliseconds
         if let replica = outcome.preferredReplica {
             response.preferredReadReplica = replica.rawValue
         }
@@ -50,6 +50,6 @@ struct ReadableFetch: Sendable {
             in: outcome.batches, from: offset, maxBytes: min(maxBytes, ReadableRecords.maxBytes),
             leavingOut: outcome.abortedRecords)
         if let next { response.nextOffset = next.rawValue }
-        return Answer(message: try encoding.encode(response), next: next)
+        return Response(message: try encoding.encode(response), next: next)
     }
 }

@@ -4,7 +4,6 @@ import Essentials
 import FoundationEssentials
 import Metadata
 import NIOCore
-import RPC
 import Records
 import Synchronization
 
@@ -69,13 +68,13 @@ enum ReadableRecords {
     /// - Returns: the records and the next offset to fetch, which is `nil` if there is no batch.
     static func page(
         in batches: ByteBuffer, from offset: Offset, maxBytes: Int = .max,
-        leavingOut leftOut: AbortedRecords = AbortedRecords()
+        leavingOut aborted: AbortedRecords = AbortedRecords()
     ) throws(Failure) -> (records: [WireRecord], next: Offset?) {
         var records: [WireRecord] = []
         var next: Offset?
         var bytes = 0
         do {
-            var reader = RecordReader(batches, leavingOut: leftOut)
+            var reader = RecordReader(batches, leavingOut: aborted)
             while let record = try reader.next() {
                 if record.offset < offset { continue }
                 guard record.byteCount <= Self.maxBytes else {
@@ -120,9 +119,9 @@ extension Record {
 
 /// Assigns requests without keys to partitions round-robin, keeping each request's records together.
 final class StickyPartitioner: Sendable {
-    private let turn = Atomic<UInt64>(0)
+    private let counter = Atomic<UInt64>(0)
 
     func next(of count: Int) -> Int32 {
-        Int32(turn.wrappingAdd(1, ordering: .relaxed).oldValue % UInt64(max(count, 1)))
+        Int32(counter.wrappingAdd(1, ordering: .relaxed).oldValue % UInt64(max(count, 1)))
     }
 }

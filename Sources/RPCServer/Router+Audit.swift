@@ -14,7 +14,7 @@ extension Router {
     /// log.
     ///
     /// - Parameter authenticatesNodes: if `false`, the forwarded header is trusted from any caller.
-    package mutating func auditChanges(in file: AuditFile?, knowsNodes: Bool) {
+    package mutating func auditChanges(in file: AuditFile?, authenticatesNodes: Bool) {
         guard let file else { return }
         intercept { path, _, handler in
             guard let name = path.removingBytes(ofPrefix: "/millrace.v1."),
@@ -24,13 +24,13 @@ extension Router {
                 let (request, encoding) = (call.request, call.encoding)
                 var audit = ChangeAudit(
                     file: file, caller: call.caller, operation: name,
-                    isForwarded: call.isPassedOn && (call.caller.isNode || !knowsNodes))
+                    isForwarded: call.isForwarded && (call.caller.isNode || !authenticatesNodes))
                 // X10: every change is audited, including one whose call ended without an outcome.
                 call.onOutcome = { outcome in
                     var response = ByteBuffer()
                     switch outcome ?? .failure(ChangeAudit.abandoned) {
-                    case .success(let pieces):
-                        for piece in pieces { response.writeImmutableBuffer(piece) }
+                    case .success(let buffers):
+                        for buffer in buffers { response.writeImmutableBuffer(buffer) }
                     case .failure(let failure): audit.failure = failure
                     }
                     method.record(request, response, encoding, in: audit)

@@ -9,22 +9,22 @@ extension Router {
     /// Registers the gRPC and JSON methods that a broker serves or forwards to another broker.
     package init(_ services: Services, peers: BrokerPeers) {
         self.init()
-        MetadataDoor.register(services.metadata, in: &self)
-        ProduceDoor(partitions: services.partitions).register(in: &self)
-        FetchDoor(partitions: services.partitions).register(in: &self)
-        ListOffsetsDoor.register(services.partitions, in: &self)
-        SearchDoor.register(services.partitions, in: &self)
-        DeleteRecordsDoor.register(services.partitions, in: &self)
-        ProducerIDsDoor.register(services.transactions, in: &self)
-        LogDirsDoor.register(services.logDirs, in: &self)
-        ReplicaFetchDoor.register(services.replicaFetches, in: &self)
-        GroupsDoor(groups: services.groups, partitions: services.partitions, peers: peers)
+        MetadataHandler.register(services.metadata, in: &self)
+        ProduceHandler(partitions: services.partitions).register(in: &self)
+        FetchHandler(partitions: services.partitions).register(in: &self)
+        ListOffsetsHandler.register(services.partitions, in: &self)
+        SearchHandler.register(services.partitions, in: &self)
+        DeleteRecordsHandler.register(services.partitions, in: &self)
+        ProducerIDsHandler.register(services.transactions, in: &self)
+        LogDirsHandler.register(services.logDirs, in: &self)
+        ReplicaFetchHandler.register(services.replicaFetches, in: &self)
+        GroupsHandler(groups: services.groups, partitions: services.partitions, peers: peers)
             .register(in: &self)
-        TransactionsDoor(
+        TransactionsHandler(
             transactions: services.transactions, markers: services.markers, peers: peers
         )
         .register(in: &self)
-        serve(services.queues)
+        serve(services.shareGroups)
     }
 
     /// Registers `millrace.v1.Queues`.
@@ -39,7 +39,7 @@ extension Router {
         shareGroups.delete.register(in: &self)
         serve(MethodPath.queues + "List") { call in
             shareGroups.list(
-                call.answering { groups in WireListQueuesResponse.with { $0.groups = groups } })
+                call.responding { groups in WireListQueuesResponse.with { $0.groups = groups } })
         }
     }
 }
@@ -49,7 +49,7 @@ extension CoordinatorMethod {
         router.serve(path, maxRequestBytes: maxRequestBytes) { call throws(Failure) in
             let request = try call.decode(Request.self)
             call.idleTime = maxWait(request)
-            self(request, call.answering { $0 })
+            self(request, call.responding { $0 })
         }
     }
 }

@@ -1,5 +1,4 @@
 import AdminProtos
-import Configuration
 import Essentials
 import HashTreeCollections
 import Metadata
@@ -13,16 +12,16 @@ extension Router {
     ) {
         let path = MethodPath.describeCluster
         unary(path) { (request: WireDescribeClusterRequest, context) in
-            var answer: WireDescribeClusterResponse = try await cluster.send(
+            var response: WireDescribeClusterResponse = try await cluster.send(
                 request, to: path, timeout: .seconds(5), for: context.caller)
-            for (index, node) in answer.nodes.enumerated() {
+            for (index, node) in response.nodes.enumerated() {
                 guard
                     let broker = metadata.current.brokers[NodeID(node.id)]?.seen(by: context.caller)
                 else { continue }
-                answer.nodes[index].host = broker.host
-                answer.nodes[index].port = Int32(clamping: broker.port)
+                response.nodes[index].host = broker.host
+                response.nodes[index].port = Int32(clamping: broker.port)
             }
-            return answer
+            return response
         }
         intercept { _, _, handler in
             { call in

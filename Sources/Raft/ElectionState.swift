@@ -10,30 +10,30 @@ package struct ElectionState: Hashable, Sendable {
     package var votedFor: ReplicaKey?
     /// The leader of `epoch`, once known.
     package var leader: NodeID?
-    package var past: VoterPast
+    package var integrity: VoterIntegrity
 
     package init(
         epoch: LeaderEpoch, votedFor: ReplicaKey? = nil, leader: NodeID? = nil,
-        past: VoterPast = .known
+        integrity: VoterIntegrity = .known
     ) {
         self.epoch = epoch
         self.votedFor = votedFor
         self.leader = leader
-        self.past = past
+        self.integrity = integrity
     }
 
     /// The initial state of a replica that never votes.
     package static let initial = ElectionState(epoch: 0)
     /// The state of a voter whose disk has no record of its votes.
-    package static let unknown = ElectionState(epoch: 0, past: .unknown)
+    package static let unknown = ElectionState(epoch: 0, integrity: .unknown)
 
     /// Returns the state of a replica whose vote in `epoch` is unknown, and therefore counts as cast.
     ///
     /// The vote is recorded for an id that no candidate has.
     package static func voteSpent(
-        in epoch: LeaderEpoch, past: VoterPast = .known
+        in epoch: LeaderEpoch, integrity: VoterIntegrity = .known
     ) -> ElectionState {
-        ElectionState(epoch: epoch, votedFor: ReplicaKey(id: NodeID(-1)), past: past)
+        ElectionState(epoch: epoch, votedFor: ReplicaKey(id: NodeID(-1)), integrity: integrity)
     }
 
     /// The largest epoch accepted from a peer; it can be incremented without overflow.

@@ -107,7 +107,7 @@ package struct LogState: Hashable, Sendable {
     }
 
     /// Whether the records needed to find the divergence from a log that ends in `epoch` were removed.
-    func hasForgotten(_ epoch: LeaderEpoch) -> Bool {
+    func hasRemovedEpoch(_ epoch: LeaderEpoch) -> Bool {
         startOffset > 0 && end(of: epoch).epoch == .none
     }
 
@@ -174,7 +174,7 @@ package struct LogState: Hashable, Sendable {
     }
 
     /// Sets `epochBeforeStart` from a snapshot that ends at the log start offset.
-    mutating func noteEpochBeforeStart(_ id: SnapshotID) {
+    mutating func restoreEpochBeforeStart(_ id: SnapshotID) {
         guard id.endOffset == startOffset, startOffset > 0, epochBeforeStart == .none,
             id.epoch <= epochs.first?.epoch ?? id.epoch
         else { return }

@@ -20,13 +20,13 @@ package struct RaftConfig: Sendable, Hashable {
     /// An observer's initial timeout for leader discovery and for its first fetch from a leader.
     ///
     /// Doubles after each timeout, up to `requestTimeout`.
-    package var firstContactPatience: Duration = .milliseconds(150)
+    package var initialContactTimeout: Duration = .milliseconds(150)
     /// The time without a fetch after which the leader forgets an observer.
     package var observerTimeout: Duration = .seconds(300)
     /// Observers beyond this limit are served, but not tracked, and their fetches are never parked.
     package var maxObservers = 4096
     /// The most responses that may wait for the election state to become durable.
-    package var maxHeldAnswers = 1024
+    package var maxHeldResponses = 1024
 
     /// Whether this replica syncs its log before each fetch; only such a replica can vote.
     package var isDurable = true

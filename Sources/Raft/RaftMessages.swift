@@ -49,11 +49,11 @@ package struct VoteRequest: Hashable, Sendable {
     /// The addressed voter; another directory with the same node id has no vote.
     package var voter: ReplicaKey
     /// Whether the candidate's state is intact (see `VoterIntegrity`); `nil` from an older release.
-    package var hasPast: Bool?
+    package var isStateIntact: Bool?
 
     package init(
         candidate: ReplicaKey, epoch: LeaderEpoch, lastEpoch: LeaderEpoch, endOffset: Offset,
-        isPreVote: Bool, voter: ReplicaKey, hasPast: Bool? = nil
+        isPreVote: Bool, voter: ReplicaKey, isStateIntact: Bool? = nil
     ) {
         self.candidate = candidate
         self.epoch = epoch
@@ -61,7 +61,7 @@ package struct VoteRequest: Hashable, Sendable {
         self.endOffset = endOffset
         self.isPreVote = isPreVote
         self.voter = voter
-        self.hasPast = hasPast
+        self.isStateIntact = isStateIntact
     }
 }
 
@@ -70,18 +70,18 @@ package struct VoteResponse: Hashable, Sendable {
     package var leader: NodeID?
     package var isGranted: Bool
     /// Whether the voter's state is intact; `nil` from an older release.
-    package var hasPast: Bool?
+    package var isStateIntact: Bool?
     /// The voter's last epoch and log end offset.
     package var logEnd: EpochEnd
 
     package init(
-        epoch: LeaderEpoch, leader: NodeID?, isGranted: Bool, hasPast: Bool? = nil,
+        epoch: LeaderEpoch, leader: NodeID?, isGranted: Bool, isStateIntact: Bool? = nil,
         logEnd: EpochEnd = EpochEnd(epoch: .none, endOffset: 0)
     ) {
         self.epoch = epoch
         self.leader = leader
         self.isGranted = isGranted
-        self.hasPast = hasPast
+        self.isStateIntact = isStateIntact
         self.logEnd = logEnd
     }
 }

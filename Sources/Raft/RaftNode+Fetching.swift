@@ -17,14 +17,14 @@ extension RaftNode {
             }
             handle(response, follower, now)
         case .unattached(var unattached):
-            guard unattached.search.outstanding == id else { return }
+            guard unattached.discovery.outstanding == id else { return }
             // The response names no leader, or this replica would be a follower by now.
-            unattached.search = .due(now + randomBackoff())
+            unattached.discovery = .due(now + randomBackoff())
             role = .unattached(unattached)
         case .prospective(var campaign):
             // Each round queries one bootstrap server.
-            guard campaign.search.outstanding == id else { return }
-            campaign.search = .done
+            guard campaign.discovery.outstanding == id else { return }
+            campaign.discovery = .done
             role = .prospective(campaign)
         case .resigned, .candidate, .leader:
             // The response is stale: this replica no longer follows that leader.
@@ -41,20 +41,20 @@ extension RaftNode {
         switch response.outcome {
         case .records(let batches, let highWatermark, _):
             guard response.leader == follower.leader, isAppendable(batches) else { return }
-            heardFromLeader(follower, now)
+            recordLeaderContact(follower, now)
             if !batches.isEmpty { append(batches, now) }
             if let highWatermark {
                 advanceHighWatermark(to: min(highWatermark, log.endOffset))
-                noteCommitted(highWatermark)
+                setRecoveryTarget(highWatermark)
             }
         case .diverging(let end):
             guard response.leader == follower.leader else { return }
             truncate(by: end, follower, now)
         case .snapshot(let id):
             guard response.leader == follower.leader else { return }
-            beginDownload(of: id, follower, now)
+            startDownload(of: id, follower, now)
         case .notLeader:
-            noteNotLeader(response.leader, now)
+            handleNotLeader(response.leader, now)
         case .fencedEpoch, .unknownEpoch, .offsetOutOfRange, .unavailable:
             // Retry after the backoff, until the fetch timeout expires.
             break
@@ -62,7 +62,7 @@ extension RaftNode {
     }
 
     /// Handles a not-leader response from this epoch's leader, which has resigned or restarted.
-    mutating func noteNotLeader(_ leader: NodeID?, _ now: MonotonicTime) {
+    mutating func handleNotLeader(_ leader: NodeID?, _ now: MonotonicTime) {
         guard case .follower(var follower) = role, leader == nil, follower.health != .resigned
         else { return }
         follower.health = .resigned
@@ -70,11 +70,11 @@ extension RaftNode {
         role = .follower(follower)
     }
 
-    mutating func heardFromLeader(_ follower: Follower, _ now: MonotonicTime) {
+    mutating func recordLeaderContact(_ follower: Follower, _ now: MonotonicTime) {
         var follower = follower
         follower.hasFetched = true
-        contactPatience = config.firstContactPatience
-        searches = 0
+        contactTimeout = config.initialContactTimeout
+        discoveryAttempts = 0
         follower.health = .alive
         follower.deadline = now + randomFetchTimeout()
         follower.fetch = .due(now)
@@ -124,7 +124,7 @@ extension RaftNode {
                     highWatermark: committed, truncation: min(target, leaderEnd.endOffset)))
             return
         }
-        heardFromLeader(follower, now)
+        recordLeaderContact(follower, now)
         guard !breaks(.truncationIgnored) else { return }
         log.truncate(to: target)
         if lostEnd != nil {

@@ -13,11 +13,11 @@ extension RaftNode {
             return
         }
         guard case .leader(var leader) = role else {
-            answerNotLeader(token)
+            respondNotLeader(token)
             return
         }
         guard request.epoch == leader.epoch || breaks(.acceptStaleFetch) else {
-            answer(
+            respond(
                 token,
                 .fetch(
                     FetchResponse(
@@ -25,16 +25,16 @@ extension RaftNode {
                         outcome: request.epoch < leader.epoch ? .fencedEpoch : .unknownEpoch)))
             return
         }
-        let outcome = objection(to: request)
+        let outcome = validationFailure(to: request)
         recordFetch(request, isValid: outcome == nil, in: &leader, now)
         // At most one fetch per replica is parked. An older one was abandoned by its sender or duplicated by the
         // network.
         if let older = leader.parked.removeValue(forKey: request.replica) {
-            answerFetch(older.token, from: older.fetchOffset, below: older.fetchOffset, leader)
+            respondToFetch(older.token, from: older.fetchOffset, below: older.fetchOffset, leader)
         }
         if let outcome {
             role = .leader(leader)
-            answer(
+            respond(
                 token,
                 .fetch(
                     FetchResponse(epoch: leader.epoch, leader: local.id, outcome: outcome)))
@@ -51,9 +51,9 @@ extension RaftNode {
     }
 
     /// Returns the outcome for a fetch that cannot be served from its offset; `nil` if it can.
-    private func objection(to request: FetchRequest) -> FetchResponse.Outcome? {
+    private func validationFailure(to request: FetchRequest) -> FetchResponse.Outcome? {
         let isTooOld =
-            request.fetchOffset < log.startOffset || log.hasForgotten(request.lastFetchedEpoch)
+            request.fetchOffset < log.startOffset || log.hasRemovedEpoch(request.lastFetchedEpoch)
         guard !isTooOld else {
             // The bootstrap snapshot ends at offset 0 and covers no records.
             guard let snapshot, snapshot.endOffset >= log.startOffset, snapshot.endOffset > 0
@@ -97,7 +97,7 @@ extension RaftNode {
     /// Records contact with a replica, as a voter only if node id and directory id both match (R16).
     func recordContact(
         of replica: ReplicaKey, in leader: inout Leader, _ now: MonotonicTime,
-        noting note: (inout ReplicaProgress) -> Void = { _ in }
+        updating update: (inout ReplicaProgress) -> Void = { _ in }
     ) {
         let known = leader.voters[replica.id]
         let isVoter =
@@ -105,13 +105,13 @@ extension RaftNode {
             && (known?.directory == nil || known?.directory == replica.directory)
         var progress = (isVoter ? known : leader.observers[replica]) ?? ReplicaProgress()
         if progress.directory == nil { progress.directory = replica.directory }
-        note(&progress)
+        update(&progress)
         // Recorded together: a later fetch from this log end proves that the replica was caught up at this time.
         progress.lastFetch = now
         progress.leaderEndAtLastFetch = log.endOffset
         if isVoter {
             leader.voters[replica.id] = progress
-            leader.notices[replica.id] = .due(now + config.fetchTimeout)
+            leader.epochRequests[replica.id] = .due(now + config.fetchTimeout)
             return
         }
         if leader.observers[replica] == nil {
@@ -122,20 +122,20 @@ extension RaftNode {
         leader.observers[replica] = progress
     }
 
-    mutating func answerNotLeader(_ token: RequestToken) {
-        answer(
+    mutating func respondNotLeader(_ token: RequestToken) {
+        respond(
             token,
             .fetch(
                 FetchResponse(epoch: election.epoch, leader: leader, outcome: .notLeader)))
     }
 
-    private mutating func answerFetch(
+    private mutating func respondToFetch(
         _ token: RequestToken, from: Offset, below: Offset, _ leader: Leader
     ) {
         effects.append(
-            .answerFetch(
+            .respondToFetch(
                 token,
-                FetchAnswer(
+                FetchResponsePlan(
                     epoch: leader.epoch, leader: local.id, from: from, below: below,
                     highWatermark: leader.highWatermark, logStartOffset: log.startOffset)))
     }
@@ -150,7 +150,7 @@ extension RaftNode {
         guard !ready.isEmpty else { return }
         for (key, parked) in ready.sorted(by: { $0.key < $1.key }) {
             leader.parked[key] = nil
-            answerFetch(parked.token, from: parked.fetchOffset, below: log.endOffset, leader)
+            respondToFetch(parked.token, from: parked.fetchOffset, below: log.endOffset, leader)
         }
         role = .leader(leader)
     }
@@ -188,7 +188,7 @@ extension RaftNode {
         if isFirst {
             effects.append(.startedLeading(epoch: leader.epoch))
             // R7: a leader that has committed in its own epoch has all earlier committed records.
-            noteCommitted(committed)
+            setRecoveryTarget(committed)
         }
     }
 
@@ -203,7 +203,7 @@ extension RaftNode {
     }
 
     /// Whether a majority has fetched within the check-quorum timeout.
-    func isInOffice(_ leader: Leader, _ now: MonotonicTime) -> Bool {
+    func hasQuorum(_ leader: Leader, _ now: MonotonicTime) -> Bool {
         now < checkQuorumDeadline(leader) || breaks(.leadWithoutMajority)
     }
 

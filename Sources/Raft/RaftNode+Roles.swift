@@ -3,12 +3,12 @@ import Essentials
 /// Role transitions.
 extension RaftNode {
     /// Applies every transition that an expired deadline or a majority requires.
-    mutating func passDeadlines(_ now: MonotonicTime) {
-        while halted == nil, passOneDeadline(now) {}
+    mutating func pollDeadlines(_ now: MonotonicTime) {
+        while halted == nil, pollOneDeadline(now) {}
     }
 
     /// Returns whether the role changed.
-    private mutating func passOneDeadline(_ now: MonotonicTime) -> Bool {
+    private mutating func pollOneDeadline(_ now: MonotonicTime) -> Bool {
         switch role {
         case .resigned(let resigned):
             guard now >= resigned.deadline else { return false }
@@ -23,21 +23,21 @@ extension RaftNode {
         case .prospective where !canCampaign, .candidate where !canCampaign:
             becomeUnattached(now)
         case .prospective(let campaign):
-            return passProspectiveDeadline(campaign, now)
+            return pollProspective(campaign, now)
         case .candidate(let campaign):
-            return passCandidateDeadline(campaign, now)
+            return pollCandidate(campaign, now)
         case .follower(let follower):
             guard now >= follower.deadline else { return false }
             if canCampaign {
                 let isGone = follower.health == .resigned
                 becomeProspective(goingBackTo: isGone ? nil : follower.leader, now)
             } else {
-                if !follower.hasFetched { losePatience() }
+                if !follower.hasFetched { increaseContactTimeout() }
                 becomeUnattached(now)
             }
         case .leader(let leader):
-            if isInOffice(leader, now), !isRemoved(leader) {
-                return passTransfer(leader, now) || passReadRound(leader, now)
+            if hasQuorum(leader, now), !isRemoved(leader) {
+                return pollTransfer(leader, now) || pollReadRound(leader, now)
             }
             // R13, R17: a leader resigns when it has lost its majority, or its removal is committed.
             resign(leader, now)
@@ -45,12 +45,12 @@ extension RaftNode {
         return true
     }
 
-    private mutating func passProspectiveDeadline(
+    private mutating func pollProspective(
         _ campaign: Campaign, _ now: MonotonicTime
     ) -> Bool {
         guard isElectionDurable else { return false }
         // R12: only a majority of pre-votes raises the epoch, so a node that cannot win never does.
-        if hasMajority(campaign), isInformed(campaign) || now >= campaign.deadline {
+        if hasMajority(campaign), hasIntegrityReports(campaign) || now >= campaign.deadline {
             becomeCandidate(now)
             return true
         }
@@ -66,7 +66,7 @@ extension RaftNode {
         return true
     }
 
-    private mutating func passCandidateDeadline(
+    private mutating func pollCandidate(
         _ campaign: Campaign, _ now: MonotonicTime
     ) -> Bool {
         // R2: the candidate's own vote counts only once it is durable.
@@ -80,10 +80,10 @@ extension RaftNode {
             becomeProspective(goingBackTo: nil, now)
             return true
         }
-        if !campaign.isHopeless, !canBeWon(campaign, countingUnreachable: false) {
+        if !campaign.isUnwinnable, !canBeWon(campaign, countingUnreachable: false) {
             // Start the next round early, with jitter so that the losers do not collide again.
             var campaign = campaign
-            campaign.isHopeless = true
+            campaign.isUnwinnable = true
             campaign.deadline = min(
                 campaign.deadline,
                 now + random(in: config.electionTimeout / 20...config.electionTimeout / 4))
@@ -96,8 +96,8 @@ extension RaftNode {
     private var ownVotes: Int { isVoter && mayElectItself ? 1 : 0 }
 
     /// Whether a voter with lost state has waited for all reachable voters to report whether theirs is intact.
-    private func isInformed(_ campaign: Campaign) -> Bool {
-        election.past == .known || campaign.count(.missing(isUnreachable: false)) == 0
+    private func hasIntegrityReports(_ campaign: Campaign) -> Bool {
+        election.integrity == .known || campaign.count(.missing(isUnreachable: false)) == 0
     }
 
     private func hasMajority(_ campaign: Campaign) -> Bool {
@@ -131,7 +131,7 @@ extension RaftNode {
         effects.append(.stoppedLeading(epoch: leader.epoch))
         for key in leader.parked.keys.sorted() {
             guard let parked = leader.parked[key] else { continue }
-            answerNotLeader(parked.token)
+            respondNotLeader(parked.token)
         }
     }
 
@@ -139,7 +139,7 @@ extension RaftNode {
     mutating func enterEpoch(_ epoch: LeaderEpoch, leader: NodeID?) {
         // R3: the epoch never decreases, and is durable before any message is sent.
         invariant(epoch > election.epoch, "epoch \(epoch) after \(election.epoch)")
-        election = ElectionState(epoch: epoch, leader: leader, past: election.past)
+        election = ElectionState(epoch: epoch, leader: leader, integrity: election.integrity)
         persistElectionState(isBarrier: true)
     }
 
@@ -148,7 +148,7 @@ extension RaftNode {
         // A message from a newer epoch must not postpone an election that is already scheduled.
         var deadline = now + randomElectionTimeout()
         if case .unattached(let unattached) = role { deadline = min(deadline, unattached.deadline) }
-        enter(.unattached(Unattached(deadline: deadline, search: .due(now))))
+        enter(.unattached(Unattached(deadline: deadline, discovery: .due(now))))
     }
 
     mutating func becomeProspective(goingBackTo leader: NodeID?, _ now: MonotonicTime) {
@@ -158,7 +158,7 @@ extension RaftNode {
         }
         var campaign = newCampaign(leader: leader, now)
         if leader == nil, !bootstrap.isEmpty {
-            campaign.search = .due(now + config.electionTimeout / 2)
+            campaign.discovery = .due(now + config.electionTimeout / 2)
         }
         enter(.prospective(campaign))
     }
@@ -169,7 +169,7 @@ extension RaftNode {
             return
         }
         election = ElectionState(
-            epoch: election.epoch.next, votedFor: local, past: election.past)
+            epoch: election.epoch.next, votedFor: local, integrity: election.integrity)
         persistElectionState(isBarrier: true)
         enter(.candidate(newCampaign(leader: nil, now)))
     }
@@ -180,8 +180,8 @@ extension RaftNode {
             deadline: now + randomElectionTimeout(), leader: leader,
             ballots: Dictionary(
                 uniqueKeysWithValues: others.map { ($0, .missing(isUnreachable: false)) }),
-            errands: Dictionary(uniqueKeysWithValues: others.map { ($0, .due(now)) }),
-            search: .done)
+            requests: Dictionary(uniqueKeysWithValues: others.map { ($0, .due(now)) }),
+            discovery: .done)
     }
 
     mutating func becomeFollower(of leader: NodeID, _ now: MonotonicTime) {
@@ -193,12 +193,12 @@ extension RaftNode {
     }
 
     /// Doubles an observer's contact timeout after a request got no response.
-    mutating func losePatience() {
-        contactPatience = min(contactPatience * 2, config.requestTimeout)
+    mutating func increaseContactTimeout() {
+        contactTimeout = min(contactTimeout * 2, config.requestTimeout)
     }
 
     mutating func follower(of leader: NodeID, _ now: MonotonicTime) -> Follower {
-        let timeout = canCampaign ? randomFetchTimeout() : contactPatience
+        let timeout = canCampaign ? randomFetchTimeout() : contactTimeout
         return Follower(leader: leader, deadline: now + timeout, fetch: .due(now))
     }
 
@@ -213,7 +213,8 @@ extension RaftNode {
                     epoch: election.epoch, epochStart: epochStart, since: now,
                     voters: Dictionary(
                         uniqueKeysWithValues: others.map { ($0, ReplicaProgress()) }),
-                    notices: Dictionary(uniqueKeysWithValues: others.map { ($0, .due(now)) }))))
+                    epochRequests: Dictionary(uniqueKeysWithValues: others.map { ($0, .due(now)) }))
+            ))
         log.append(through: epochStart, epoch: election.epoch)
         let granting = campaign.ballots.filter { $0.value == .granted }.keys
         effects.append(
@@ -247,7 +248,7 @@ extension RaftNode {
                 Resigned(
                     deadline: now + randomElectionTimeout(),
                     preferredSuccessors: successors.map(\.key),
-                    notices: Dictionary(
+                    epochRequests: Dictionary(
                         uniqueKeysWithValues: otherVoters().map { ($0, .due(now)) }))))
     }
 
@@ -299,7 +300,7 @@ extension RaftNode {
             // The voters may still name the lost leader for a while, so back off before asking them.
             becomeUnattached(now)
             if case .unattached(var unattached) = role {
-                unattached.search = .due(now + randomBackoff())
+                unattached.discovery = .due(now + randomBackoff())
                 role = .unattached(unattached)
             }
             return

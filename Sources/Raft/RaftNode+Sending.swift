@@ -7,16 +7,16 @@ extension RaftNode {
         guard halted == nil else { return .distantFuture }
         switch role {
         case .resigned(let resigned):
-            return earliest(resigned.deadline, resigned.notices)
+            return earliest(resigned.deadline, resigned.epochRequests)
         case .unattached(let unattached):
             guard canCampaign else {
-                return isElectionDurable ? unattached.search.due : .distantFuture
+                return isElectionDurable ? unattached.discovery.due : .distantFuture
             }
             return unattached.deadline
         case .prospective(let campaign), .candidate(let campaign):
             // The round starts when the election state is durable.
             guard isElectionDurable else { return .distantFuture }
-            return min(earliest(campaign.deadline, campaign.errands), campaign.search.due)
+            return min(earliest(campaign.deadline, campaign.requests), campaign.discovery.due)
         case .follower(let follower):
             return canFetch(follower)
                 ? min(follower.deadline, follower.fetch.due) : follower.deadline
@@ -25,18 +25,18 @@ extension RaftNode {
             let deadline =
                 breaks(.leadWithoutMajority) ? .distantFuture : checkQuorumDeadline(leader)
             return min(
-                earliest(deadline, leader.notices), waits,
+                earliest(deadline, leader.epochRequests), waits,
                 leader.transfer?.deadline ?? .distantFuture,
-                earliest(.distantFuture, leader.readRound?.errands ?? [:]),
+                earliest(.distantFuture, leader.readRound?.requests ?? [:]),
                 leader.readRound?.deadline ?? .distantFuture)
         }
     }
 
     private func earliest(
-        _ deadline: MonotonicTime, _ errands: [NodeID: Errand]
+        _ deadline: MonotonicTime, _ requests: [NodeID: OutboundRequest]
     ) -> MonotonicTime {
         guard isElectionDurable else { return deadline }
-        return errands.values.reduce(deadline) { min($0, $1.due) }
+        return requests.values.reduce(deadline) { min($0, $1.due) }
     }
 
     /// Whether a fetch may be sent (R9: it acknowledges all records below its offset as durable).
@@ -46,7 +46,7 @@ extension RaftNode {
             || breaks(.fetchBeforeDurable)
     }
 
-    mutating func sendWhatIsDue(_ now: MonotonicTime) {
+    mutating func sendDueRequests(_ now: MonotonicTime) {
         guard halted == nil else { return }
         if case .leader = role { serveParkedFetches(now) }
         // R2: no request is sent before the epoch and vote are durable.
@@ -56,33 +56,33 @@ extension RaftNode {
             let request = EndQuorumEpochRequest(
                 leader: local.id, epoch: election.epoch,
                 preferredSuccessors: resigned.preferredSuccessors)
-            send(.endQuorumEpoch(request), for: &resigned.notices, now)
+            send(.endQuorumEpoch(request), for: &resigned.epochRequests, now)
             role = .resigned(resigned)
         case .unattached(var unattached):
-            guard !canCampaign, now >= unattached.search.due else { return }
-            search(among: serversToAsk(), &unattached.search, now)
+            guard !canCampaign, now >= unattached.discovery.due else { return }
+            search(among: discoveryServers(), &unattached.discovery, now)
             role = .unattached(unattached)
         case .prospective(var campaign):
             sendVoteRequests(&campaign, isPreVote: true, now)
-            if now >= campaign.search.due { search(among: bootstrap, &campaign.search, now) }
+            if now >= campaign.discovery.due { search(among: bootstrap, &campaign.discovery, now) }
             role = .prospective(campaign)
         case .candidate(var campaign):
             sendVoteRequests(&campaign, isPreVote: false, now)
             role = .candidate(campaign)
         case .follower(var follower):
-            dropForeignDownload(follower)
+            discardStaleDownload(follower)
             guard canFetch(follower), now >= follower.fetch.due else { return }
             let request =
                 downloadRequest()
-                ?? .fetch(fetchRequest(canWait: follower.hearsLeader))
+                ?? .fetch(fetchRequest(canWait: follower.hasLeaderContact))
             let id = send(request, to: follower.leader)
-            follower.fetch = Errand(outstanding: id, due: now + config.requestTimeout)
+            follower.fetch = OutboundRequest(outstanding: id, due: now + config.requestTimeout)
             role = .follower(follower)
         case .leader(var leader):
-            beginReadRound(&leader, now)
-            sendNotices(&leader.notices, now)
+            startReadRound(&leader, now)
+            sendBeginQuorumEpoch(&leader.epochRequests, now)
             if var round = leader.readRound {
-                sendNotices(&round.errands, now)
+                sendBeginQuorumEpoch(&round.requests, now)
                 leader.readRound = round
             }
             role = .leader(leader)
@@ -90,12 +90,14 @@ extension RaftNode {
     }
 
     /// Sends BeginQuorumEpoch to the voters for which it is due.
-    private mutating func sendNotices(_ errands: inout [NodeID: Errand], _ now: MonotonicTime) {
+    private mutating func sendBeginQuorumEpoch(
+        _ requests: inout [NodeID: OutboundRequest], _ now: MonotonicTime
+    ) {
         for voter in voterSet?.voters ?? [] {
-            guard let errand = errands[voter.id], now >= errand.due else { continue }
+            guard let pending = requests[voter.id], now >= pending.due else { continue }
             let request = BeginQuorumEpochRequest(
                 leader: local.id, epoch: election.epoch, voter: voter.key)
-            errands[voter.id] = Errand(
+            requests[voter.id] = OutboundRequest(
                 outstanding: send(.beginQuorumEpoch(request), to: voter.id),
                 due: now + config.requestTimeout)
         }
@@ -108,10 +110,10 @@ extension RaftNode {
     }
 
     private mutating func send(
-        _ request: RaftRequest, for errands: inout [NodeID: Errand], _ now: MonotonicTime
+        _ request: RaftRequest, for requests: inout [NodeID: OutboundRequest], _ now: MonotonicTime
     ) {
-        for peer in errands.keys.sorted() where now >= errands[peer]?.due ?? .distantFuture {
-            errands[peer] = Errand(
+        for peer in requests.keys.sorted() where now >= requests[peer]?.due ?? .distantFuture {
+            requests[peer] = OutboundRequest(
                 outstanding: send(request, to: peer), due: now + config.requestTimeout)
         }
     }
@@ -120,12 +122,12 @@ extension RaftNode {
         _ campaign: inout Campaign, isPreVote: Bool, _ now: MonotonicTime
     ) {
         for voter in voterSet?.voters ?? [] {
-            guard let errand = campaign.errands[voter.id], now >= errand.due else { continue }
+            guard let pending = campaign.requests[voter.id], now >= pending.due else { continue }
             let request = VoteRequest(
                 candidate: local, epoch: election.epoch, lastEpoch: log.lastEpoch,
                 endOffset: log.endOffset, isPreVote: isPreVote, voter: voter.key,
-                hasPast: election.past == .known)
-            campaign.errands[voter.id] = Errand(
+                isStateIntact: election.integrity == .known)
+            campaign.requests[voter.id] = OutboundRequest(
                 outstanding: send(.vote(request), to: voter.id), due: now + config.requestTimeout)
         }
     }
@@ -143,52 +145,52 @@ extension RaftNode {
     /// The voters may have moved, so the bootstrap servers are added after as many attempts as there are voters. The
     /// outcome of those attempts does not matter: a stale address may refuse connections, time out, or belong to a node
     /// that knows no leader.
-    private func serversToAsk() -> [NodeID] {
+    private func discoveryServers() -> [NodeID] {
         let electors = otherVoters().filter { $0 != election.leader }
-        let isPatient = contactPatience >= config.requestTimeout
-        if electors.isEmpty || isPatient { return otherVoters() + bootstrap }
-        return searches >= otherVoters().count ? electors + bootstrap : electors
+        let isTimeoutAtMax = contactTimeout >= config.requestTimeout
+        if electors.isEmpty || isTimeoutAtMax { return otherVoters() + bootstrap }
+        return discoveryAttempts >= otherVoters().count ? electors + bootstrap : electors
     }
 
     /// Sends a fetch to a random server to discover the leader.
     private mutating func search(
-        among servers: [NodeID], _ search: inout Errand, _ now: MonotonicTime
+        among servers: [NodeID], _ search: inout OutboundRequest, _ now: MonotonicTime
     ) {
         guard !servers.isEmpty else {
             search = .done
             return
         }
         let peer = servers[randomIndex(below: servers.count)]
-        searches += 1
+        discoveryAttempts += 1
         // R9: if that server leads, it counts the fetch, so the offset must be durable.
         var request = fetchRequest(canWait: false)
         request.fetchOffset = log.durableEnd
         request.lastFetchedEpoch = log.epoch(before: log.durableEnd)
         let id = send(.fetch(request), to: peer)
         // The previous server did not respond; its process may be paused.
-        if search.outstanding != nil { losePatience() }
-        search = Errand(
-            outstanding: id, due: now + (canCampaign ? config.requestTimeout : contactPatience))
+        if search.outstanding != nil { increaseContactTimeout() }
+        search = OutboundRequest(
+            outstanding: id, due: now + (canCampaign ? config.requestTimeout : contactTimeout))
     }
 
     /// Schedules a retry of a failed request.
     mutating func requestFailed(_ id: RequestID, _ now: MonotonicTime) {
-        let again = Errand.due(now + randomBackoff())
+        let again = OutboundRequest.due(now + randomBackoff())
         switch role {
         case .resigned(var resigned):
-            if retry(id, in: &resigned.notices, again) != nil { role = .resigned(resigned) }
+            if retry(id, in: &resigned.epochRequests, again) != nil { role = .resigned(resigned) }
         case .unattached(var unattached):
-            guard unattached.search.outstanding == id else { return }
-            unattached.search = again
+            guard unattached.discovery.outstanding == id else { return }
+            unattached.discovery = again
             role = .unattached(unattached)
         case .prospective(var campaign):
-            if campaign.search.outstanding == id { campaign.search = again }
+            if campaign.discovery.outstanding == id { campaign.discovery = again }
             role = .prospective(campaign)
-            guard let voter = retry(id, in: &campaign.errands, again) else { return }
+            guard let voter = retry(id, in: &campaign.requests, again) else { return }
             campaign.ballots[voter] = .missing(isUnreachable: true)
             role = .prospective(campaign)
         case .candidate(var campaign):
-            guard let voter = retry(id, in: &campaign.errands, again) else { return }
+            guard let voter = retry(id, in: &campaign.requests, again) else { return }
             campaign.ballots[voter] = .missing(isUnreachable: true)
             role = .candidate(campaign)
         case .follower(var follower):
@@ -198,23 +200,23 @@ extension RaftNode {
         case .leader(var leader):
             // Retry less often for a voter that stays down: it discovers the leader when it returns.
             let isNew = now < leader.since + config.fetchTimeout
-            let later = isNew ? again : Errand.due(now + config.fetchTimeout / 2)
-            if var round = leader.readRound, retry(id, in: &round.errands, again) != nil {
+            let later = isNew ? again : OutboundRequest.due(now + config.fetchTimeout / 2)
+            if var round = leader.readRound, retry(id, in: &round.requests, again) != nil {
                 leader.readRound = round
                 role = .leader(leader)
-            } else if retry(id, in: &leader.notices, later) != nil {
+            } else if retry(id, in: &leader.epochRequests, later) != nil {
                 role = .leader(leader)
             }
         }
     }
 
     private func retry(
-        _ id: RequestID, in errands: inout [NodeID: Errand], _ again: Errand
+        _ id: RequestID, in requests: inout [NodeID: OutboundRequest], _ again: OutboundRequest
     ) -> NodeID? {
-        guard let peer = errands.first(where: { $0.value.outstanding == id })?.key else {
+        guard let peer = requests.first(where: { $0.value.outstanding == id })?.key else {
             return nil
         }
-        errands[peer] = again
+        requests[peer] = again
         return peer
     }
 }

@@ -17,7 +17,7 @@ extension RaftNode {
     /// Starts from the newest snapshot on disk.
     mutating func resume(from id: SnapshotID) {
         invariant(id.endOffset >= log.startOffset, "snapshot \(id) below \(log.startOffset)")
-        log.noteEpochBeforeStart(id)
+        log.restoreEpochBeforeStart(id)
         if !log.holds(id) {
             // The process stopped after installing the snapshot and before replacing the log.
             voters.truncate(to: id.endOffset)
@@ -47,14 +47,14 @@ extension RaftNode {
     // MARK: - Installing
 
     /// Starts to fetch a snapshot, because the leader no longer has the needed records.
-    mutating func beginDownload(
+    mutating func startDownload(
         of id: SnapshotID, _ follower: Follower, _ now: MonotonicTime
     ) {
         // A snapshot that ends at or below the high watermark holds nothing new.
         guard id.endOffset > highWatermark ?? 0, id.endOffset < .max, id.epoch >= 0,
             id.epoch <= election.epoch
         else { return }
-        heardFromLeader(follower, now)
+        recordLeaderContact(follower, now)
         if let download {
             if download.isComplete {
                 awaitInstallation(now)
@@ -77,7 +77,7 @@ extension RaftNode {
     /// Discards a partial snapshot from another leader or epoch, because it cannot be completed.
     ///
     /// A complete download is kept until the driver reports the result.
-    mutating func dropForeignDownload(_ follower: Follower) {
+    mutating func discardStaleDownload(_ follower: Follower) {
         guard let download, !download.isComplete,
             download.leader != follower.leader || download.epoch != election.epoch
         else { return }
@@ -119,7 +119,7 @@ extension RaftNode {
             // The next fetch response names the current snapshot.
             discardDownload()
         case .notLeader:
-            noteNotLeader(response.leader, now)
+            handleNotLeader(response.leader, now)
         case .fencedEpoch, .unknownEpoch, .unavailable:
             // Retry after the backoff, until the fetch timeout expires.
             break
@@ -142,7 +142,7 @@ extension RaftNode {
         download.position += count
         download.size = size
         self.download = download
-        heardFromLeader(follower, now)
+        recordLeaderContact(follower, now)
         effects.append(
             .appendSnapshotChunk(
                 download.snapshot, position: position, isLast: download.isComplete))
@@ -201,30 +201,31 @@ extension RaftNode {
             return
         }
         guard case .leader(var leader) = role else {
-            answerSnapshot(token, .notLeader)
+            respondToFetchSnapshot(token, .notLeader)
             return
         }
         guard request.epoch == leader.epoch else {
-            answerSnapshot(token, request.epoch < leader.epoch ? .fencedEpoch : .unknownEpoch)
+            respondToFetchSnapshot(
+                token, request.epoch < leader.epoch ? .fencedEpoch : .unknownEpoch)
             return
         }
         // Counts as contact: the replica cannot fetch records during the download.
         recordContact(of: request.replica, in: &leader, now)
         role = .leader(leader)
         guard request.snapshot == snapshot || request.snapshot == olderSnapshot else {
-            answerSnapshot(token, .notFound)
+            respondToFetchSnapshot(token, .notFound)
             return
         }
         effects.append(
-            .answerSnapshot(
+            .respondToFetchSnapshot(
                 token, request.snapshot, position: request.position,
                 maxBytes: config.maxSnapshotChunkBytes))
     }
 
-    private mutating func answerSnapshot(
+    private mutating func respondToFetchSnapshot(
         _ token: RequestToken, _ outcome: FetchSnapshotResponse.Outcome
     ) {
-        answer(
+        respond(
             token,
             .fetchSnapshot(
                 FetchSnapshotResponse(epoch: election.epoch, leader: leader, outcome: outcome)))

@@ -24,7 +24,7 @@ extension RaftNode {
         guard halted == nil, case .leader(let leading) = role, let voterSet else {
             throw .notLeader(leader, epoch: election.epoch)
         }
-        guard isInOffice(leading, now), leading.transfer == nil else {
+        guard hasQuorum(leading, now), leading.transfer == nil else {
             throw .notLeader(nil, epoch: election.epoch)
         }
         // R15: commit in this epoch first. Until then, an earlier leader's change may still reach a majority.
@@ -93,7 +93,7 @@ extension RaftNode {
             // The election was started with the old set.
             becomeUnattached(now)
         case .leader(var leader):
-            sortReplicas(&leader, now)
+            reclassifyReplicas(&leader, now)
             // Restart the read round, so that it does not mix confirmations from two voter sets.
             leader.waitingReads = (leader.readRound?.tokens ?? []) + leader.waitingReads
             leader.readRound = nil
@@ -106,7 +106,7 @@ extension RaftNode {
     }
 
     /// Moves replicas between voters and observers to match the current set, keeping their progress.
-    private func sortReplicas(_ leader: inout Leader, _ now: MonotonicTime) {
+    private func reclassifyReplicas(_ leader: inout Leader, _ now: MonotonicTime) {
         var others: [NodeID: ReplicaProgress] = [:]
         for voter in voterSet?.voters ?? [] where voter.id != local.id {
             let known = leader.voters[voter.id]
@@ -118,11 +118,11 @@ extension RaftNode {
             } else {
                 others[voter.id] =
                     leader.observers.removeValue(forKey: voter.key) ?? ReplicaProgress()
-                leader.notices[voter.id] = .due(now)
+                leader.epochRequests[voter.id] = .due(now)
             }
         }
         for (id, progress) in leader.voters where others[id] == nil {
-            leader.notices[id] = nil
+            leader.epochRequests[id] = nil
             guard progress.lastFetch != nil else { continue }
             leader.observers[ReplicaKey(id: id, directory: progress.directory)] = progress
         }

@@ -19,8 +19,8 @@ extension RaftNode {
             effects.append(.refuse(token))
             return
         }
-        notePast(
-            request.hasPast, of: request.candidate.id,
+        recordIntegrity(
+            request.isStateIntact, of: request.candidate.id,
             logEnd: EpochEnd(epoch: request.lastEpoch, endOffset: request.endOffset), now)
         // R12: a pre-vote invents no epoch. It names the sender's current epoch, and a candidate persists its epoch
         // before it requests votes.
@@ -28,17 +28,17 @@ extension RaftNode {
         let isGranted = request.epoch == election.epoch && grants(request)
         if isGranted {
             if request.isPreVote, !breaks(.preVoteCastsVote) {
-                giveWay(now)
+                postponeElection(now)
             } else {
                 castVote(for: request.candidate, now)
             }
         }
-        answer(
+        respond(
             token,
             .vote(
                 VoteResponse(
                     epoch: election.epoch, leader: leader, isGranted: isGranted,
-                    hasPast: election.past == .known,
+                    isStateIntact: election.integrity == .known,
                     logEnd: EpochEnd(epoch: log.lastEpoch, endOffset: log.endOffset))))
     }
 
@@ -48,7 +48,8 @@ extension RaftNode {
     private func grants(_ request: VoteRequest) -> Bool {
         guard
             mayElect(
-                logEndingAt: request.endOffset, epoch: request.lastEpoch, hasPast: request.hasPast)
+                logEndingAt: request.endOffset, epoch: request.lastEpoch,
+                isStateIntact: request.isStateIntact)
         else { return false }
         // R7, R11: vote only for a log at least as new as this one. Every majority includes a voter with all committed
         // records, so every leader has them.
@@ -60,7 +61,7 @@ extension RaftNode {
             return false
         case .follower(let follower):
             // Reject pre-votes while the leader is reachable.
-            return request.isPreVote && isNewEnough && !follower.hearsLeader
+            return request.isPreVote && isNewEnough && !follower.hasLeaderContact
         case .resigned, .candidate:
             if breaks(.voteTwice), !request.isPreVote { return isNewEnough }
             return request.isPreVote && isNewEnough
@@ -79,11 +80,11 @@ extension RaftNode {
         }
         enter(
             .unattached(
-                Unattached(deadline: now + randomElectionTimeout(), search: .due(now))))
+                Unattached(deadline: now + randomElectionTimeout(), discovery: .due(now))))
     }
 
     /// Postpones this replica's own election after granting a pre-vote, to avoid a split vote.
-    private mutating func giveWay(_ now: MonotonicTime) {
+    private mutating func postponeElection(_ now: MonotonicTime) {
         let delay =
             config.connectionLostDelay.upperBound + random(in: config.connectionLostDelay)
         switch role {
@@ -120,12 +121,12 @@ extension RaftNode {
         _ response: VoteResponse, to id: RequestID, in campaign: inout Campaign, isFinal: Bool,
         _ now: MonotonicTime
     ) {
-        guard let voter = campaign.errands.first(where: { $0.value.outstanding == id })?.key
+        guard let voter = campaign.requests.first(where: { $0.value.outstanding == id })?.key
         else { return }
-        notePast(response.hasPast, of: voter, logEnd: response.logEnd, now)
+        recordIntegrity(response.isStateIntact, of: voter, logEnd: response.logEnd, now)
         campaign.ballots[voter] = response.isGranted ? .granted : .refused
         // A rejected vote is final. A pre-vote may be granted later, once the voter also loses the leader.
-        campaign.errands[voter] =
+        campaign.requests[voter] =
             response.isGranted || isFinal ? .done : .due(now + randomBackoff() * 3)
     }
 
@@ -153,7 +154,7 @@ extension RaftNode {
                 break
             }
         }
-        answer(
+        respond(
             token, .beginQuorumEpoch(EpochResponse(epoch: election.epoch, leader: leader)))
     }
 
@@ -181,7 +182,7 @@ extension RaftNode {
                 break
             }
         }
-        answer(token, .endQuorumEpoch(EpochResponse(epoch: election.epoch, leader: leader)))
+        respond(token, .endQuorumEpoch(EpochResponse(epoch: election.epoch, leader: leader)))
     }
 
     /// Successors further down the list wait longer, so that one campaigns at a time.
@@ -190,22 +191,23 @@ extension RaftNode {
         return step * min(position, 10) + random(in: .zero...step)
     }
 
-    mutating func handleNoticeResponse(
+    mutating func handleEpochResponse(
         _ response: EpochResponse, to id: RequestID, _ now: MonotonicTime
     ) {
         observe(epoch: response.epoch, leader: response.leader, now)
         switch role {
         case .leader(var leader):
             if confirm(response, to: id, now) { return }
-            guard let voter = leader.notices.first(where: { $0.value.outstanding == id })?.key
+            guard let voter = leader.epochRequests.first(where: { $0.value.outstanding == id })?.key
             else { return }
             // Resend later, unless the voter fetches by then.
-            leader.notices[voter] = .due(now + config.fetchTimeout / 2)
+            leader.epochRequests[voter] = .due(now + config.fetchTimeout / 2)
             role = .leader(leader)
         case .resigned(var resigned):
-            guard let voter = resigned.notices.first(where: { $0.value.outstanding == id })?.key
+            guard
+                let voter = resigned.epochRequests.first(where: { $0.value.outstanding == id })?.key
             else { return }
-            resigned.notices[voter] = .done
+            resigned.epochRequests[voter] = .done
             role = .resigned(resigned)
         case .unattached, .prospective, .candidate, .follower:
             break

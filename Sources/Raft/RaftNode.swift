@@ -36,7 +36,7 @@ package struct RaftNode: Sendable {
     /// The durable offset at which the replica has recovered everything that it may have lost.
     var recoveryEnd: Offset?
     /// What other voters reported about their state; see `VoterIntegrity`.
-    var pasts: [NodeID: PastOfOther] = [:]
+    var integrityReports: [NodeID: IntegrityReport] = [:]
     /// Set after a fatal error.
     package internal(set) var halted: HaltReason?
 
@@ -57,9 +57,9 @@ package struct RaftNode: Sendable {
     ///
     /// It starts short, because the queried replica may be paused or name a dead leader, and doubles in case the
     /// network is slow.
-    var contactPatience: Duration
+    var contactTimeout: Duration
     /// The number of discovery requests since the last successful fetch.
-    var searches = 0
+    var discoveryAttempts = 0
 
     /// Creates a replica from its persistent state.
     ///
@@ -86,13 +86,13 @@ package struct RaftNode: Sendable {
         self.generator = generator
         self.election = election
         announced = (nil, election.epoch)
-        contactPatience = config.firstContactPatience
-        role = .unattached(Unattached(deadline: now, search: .due(now)))
+        contactTimeout = config.initialContactTimeout
+        role = .unattached(Unattached(deadline: now, discovery: .due(now)))
         if let snapshot { resume(from: snapshot) }
         self.voters.truncate(to: self.log.endOffset)
         // R3: the epoch is never below the log's last epoch. The vote there is unknown, so it counts as cast.
         if election.epoch < self.log.lastEpoch {
-            self.election = .voteSpent(in: self.log.lastEpoch, past: election.past)
+            self.election = .voteSpent(in: self.log.lastEpoch, integrity: election.integrity)
             announced.epoch = self.election.epoch
             persistElectionState(isBarrier: true)
         }
@@ -115,9 +115,9 @@ package struct RaftNode: Sendable {
             // R6: a restarted leader never resumes its epoch. It may have lost records that others have, so new records
             // must carry a new epoch.
             return .resigned(
-                Resigned(deadline: now + delay, preferredSuccessors: [], notices: [:]))
+                Resigned(deadline: now + delay, preferredSuccessors: [], epochRequests: [:]))
         }
-        return .unattached(Unattached(deadline: now + delay, search: .due(now)))
+        return .unattached(Unattached(deadline: now + delay, discovery: .due(now)))
     }
 
     /// The current voter set; `nil` until this replica learns of one.
@@ -150,10 +150,10 @@ package struct RaftNode: Sendable {
     /// Whether this replica leads, or its leader responds to fetches.
     ///
     /// `leader` alone does not show this: a voter returns to its lost leader between pre-vote rounds.
-    package var hearsLeader: Bool {
+    package var hasLeaderContact: Bool {
         switch role {
         case .leader: true
-        case .follower(let follower): follower.hearsLeader
+        case .follower(let follower): follower.hasLeaderContact
         case .resigned, .unattached, .prospective, .candidate: false
         }
     }
@@ -167,7 +167,7 @@ package struct RaftNode: Sendable {
     package mutating func step(_ input: RaftInput, now: MonotonicTime) -> [RaftEffect] {
         guard halted == nil else { return [] }
         // Deadlines come first: after a long pause, a leader must resign before it handles any input.
-        passDeadlines(now)
+        pollDeadlines(now)
         guard halted == nil else { return finishStep(now) }
         switch input {
         case .timePassed:
@@ -178,7 +178,7 @@ package struct RaftNode: Sendable {
             // A report from before a truncation may cover records that are gone.
             guard truncations == log.truncations else { break }
             log.markDurable(to: end)
-            considerRecovered()
+            checkRecovery()
             advanceLeaderHighWatermark()
         case .request(let request, let token):
             handle(request, token, now)
@@ -217,7 +217,7 @@ package struct RaftNode: Sendable {
         }
         // Reject if check-quorum has expired, or during a transfer: more records would keep the successor from catching
         // up.
-        guard isInOffice(leading, now), leading.transfer == nil else {
+        guard hasQuorum(leading, now), leading.transfer == nil else {
             throw .notLeader(nil, epoch: election.epoch)
         }
         // R4: a leader only appends. Only a follower truncates, and a leader refuses fetched snapshots.
@@ -230,8 +230,8 @@ package struct RaftNode: Sendable {
     }
 
     mutating func finishStep(_ now: MonotonicTime) -> [RaftEffect] {
-        passDeadlines(now)
-        sendWhatIsDue(now)
+        pollDeadlines(now)
+        sendDueRequests(now)
         if announced != (leader, election.epoch) {
             announced = (leader, election.epoch)
             effects.append(.leaderChanged(leader, epoch: election.epoch))
@@ -243,7 +243,7 @@ package struct RaftNode: Sendable {
 
     mutating func halt(_ reason: HaltReason) {
         halted = reason
-        enter(.unattached(Unattached(deadline: .distantFuture, search: .done)))
+        enter(.unattached(Unattached(deadline: .distantFuture, discovery: .done)))
         effects.append(.halt(reason))
     }
 
@@ -267,7 +267,7 @@ package struct RaftNode: Sendable {
         case .fetch(let response): handleFetchResponse(response, to: id, now)
         case .fetchSnapshot(let response): handleFetchSnapshotResponse(response, to: id, now)
         case .beginQuorumEpoch(let response), .endQuorumEpoch(let response):
-            handleNoticeResponse(response, to: id, now)
+            handleEpochResponse(response, to: id, now)
         }
     }
 
@@ -304,11 +304,11 @@ package struct RaftNode: Sendable {
     }
 
     /// Sends a response, or holds it until the epoch and vote are durable (R2).
-    mutating func answer(_ token: RequestToken, _ response: RaftResponse) {
+    mutating func respond(_ token: RequestToken, _ response: RaftResponse) {
         if isElectionDurable {
-            effects.append(.answer(token, response))
-        } else if held.count < config.maxHeldAnswers {
-            held.append((barrier, .answer(token, response)))
+            effects.append(.respond(token, response))
+        } else if held.count < config.maxHeldResponses {
+            held.append((barrier, .respond(token, response)))
         } else {
             effects.append(.refuse(token))
         }

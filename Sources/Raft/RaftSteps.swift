@@ -33,9 +33,9 @@ package enum RaftEffect: Hashable, Sendable {
     /// Durably replace the election state, then report `electionStatePersisted`; a later write may supersede it.
     case persistElectionState(ElectionState, write: UInt64)
     case send(RaftRequest, to: NodeID, id: RequestID)
-    case answer(RequestToken, RaftResponse)
+    case respond(RequestToken, RaftResponse)
     /// Respond to a fetch with whole batches from this range, up to the request's size limit.
-    case answerFetch(RequestToken, FetchAnswer)
+    case respondToFetch(RequestToken, FetchResponsePlan)
     /// Fail the request: it is invalid, or too many responses are held.
     case refuse(RequestToken)
     /// Append, as leader, the control batch that starts an epoch.
@@ -60,7 +60,7 @@ package enum RaftEffect: Hashable, Sendable {
     /// Delete the partial snapshot.
     case discardSnapshotDownload
     /// Respond with at most `maxBytes` of the snapshot from `position` on, or with an error.
-    case answerSnapshot(RequestToken, SnapshotID, position: Int64, maxBytes: Int32)
+    case respondToFetchSnapshot(RequestToken, SnapshotID, position: Int64, maxBytes: Int32)
     /// Everything below is committed.
     case advanceHighWatermark(to: Offset)
     case leaderChanged(NodeID?, epoch: LeaderEpoch)
@@ -81,7 +81,7 @@ package enum RaftEffect: Hashable, Sendable {
 }
 
 /// The log range and offsets from which the driver builds a fetch response.
-package struct FetchAnswer: Hashable, Sendable {
+package struct FetchResponsePlan: Hashable, Sendable {
     package var epoch: LeaderEpoch
     package var leader: NodeID
     package var from: Offset

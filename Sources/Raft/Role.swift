@@ -34,14 +34,16 @@ package enum Role: Hashable, Sendable {
 }
 
 /// The state of a request that is retried until it succeeds.
-package struct Errand: Hashable, Sendable {
+package struct OutboundRequest: Hashable, Sendable {
     /// The request in flight, if any.
     package var outstanding: RequestID?
     /// When to send or resend the request.
     package var due: MonotonicTime
 
-    static func due(_ time: MonotonicTime) -> Errand { Errand(outstanding: nil, due: time) }
-    static let done = Errand(outstanding: nil, due: .distantFuture)
+    static func due(_ time: MonotonicTime) -> OutboundRequest {
+        OutboundRequest(outstanding: nil, due: time)
+    }
+    static let done = OutboundRequest(outstanding: nil, due: .distantFuture)
 }
 
 package struct Resigned: Hashable, Sendable {
@@ -49,14 +51,14 @@ package struct Resigned: Hashable, Sendable {
     package var deadline: MonotonicTime
     package var preferredSuccessors: [NodeID]
     /// The EndQuorumEpoch request to each voter.
-    package var notices: [NodeID: Errand]
+    package var epochRequests: [NodeID: OutboundRequest]
 }
 
 package struct Unattached: Hashable, Sendable {
     /// When to start an election; unused on an observer.
     package var deadline: MonotonicTime
     /// An observer's leader discovery request.
-    package var search: Errand
+    package var discovery: OutboundRequest
 }
 
 /// One round of vote or pre-vote requests.
@@ -74,11 +76,11 @@ package struct Campaign: Hashable, Sendable {
     package var leader: NodeID?
     /// Each other voter's response.
     package var ballots: [NodeID: Ballot]
-    package var errands: [NodeID: Errand]
+    package var requests: [NodeID: OutboundRequest]
     /// The leader discovery request to a bootstrap server, in case all known voters are gone.
-    package var search: Errand
+    package var discovery: OutboundRequest
     /// Whether the deadline was already shortened because the round cannot be won.
-    package var isHopeless = false
+    package var isUnwinnable = false
 
     func count(_ ballot: Ballot) -> Int {
         ballots.values.count { $0 == ballot }
@@ -100,10 +102,10 @@ package struct Follower: Hashable, Sendable {
     /// Whether a fetch from this leader has succeeded.
     package var hasFetched = false
     package var health = LeaderHealth.alive
-    package var fetch: Errand
+    package var fetch: OutboundRequest
 
     /// Whether the leader responds to fetches.
-    var hearsLeader: Bool { hasFetched && health == .alive }
+    var hasLeaderContact: Bool { hasFetched && health == .alive }
 }
 
 package struct Leader: Hashable, Sendable {
@@ -119,7 +121,7 @@ package struct Leader: Hashable, Sendable {
     /// Fetches that wait for new data, at most one per replica.
     package var parked: [ReplicaKey: ParkedFetch] = [:]
     /// The BeginQuorumEpoch request to each voter.
-    package var notices: [NodeID: Errand]
+    package var epochRequests: [NodeID: OutboundRequest]
     package var transfer: Transfer?
     /// Reads that wait for the next round.
     package var waitingReads: [RequestToken] = []
@@ -144,7 +146,7 @@ package struct ReadRound: Hashable, Sendable {
     package var tokens: [RequestToken]
     /// The voters that are still in this epoch.
     package var confirmed: Set<NodeID> = []
-    package var errands: [NodeID: Errand]
+    package var requests: [NodeID: OutboundRequest]
     /// When the round fails; needed because the voters may reach this leader while it cannot reach them.
     package var deadline: MonotonicTime
 }

@@ -84,7 +84,7 @@ struct BoundedOutput {
         _ body: (UnsafeMutableRawBufferPointer) throws(RecordError) -> Int
     ) throws(RecordError) {
         let step = min(max(count, buffer.writableBytes, 4096), remaining + 1)
-        try write(room: step) { bytes throws(RecordError) in
+        try write(minimumBytes: step) { bytes throws(RecordError) in
             try body(UnsafeMutableRawBufferPointer(rebasing: bytes[..<min(bytes.count, step)]))
         }
         guard remaining >= 0 else { throw .decompressedTooLarge(limit: limit) }
@@ -92,10 +92,10 @@ struct BoundedOutput {
 
     /// Calls `body` with at least `minimumBytes` free bytes; `body` returns the number of bytes written.
     mutating func write(
-        room: Int, _ body: (UnsafeMutableRawBufferPointer) throws(RecordError) -> Int
+        minimumBytes: Int, _ body: (UnsafeMutableRawBufferPointer) throws(RecordError) -> Int
     ) throws(RecordError) {
         var failure: RecordError?
-        buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: room) { bytes in
+        buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: minimumBytes) { bytes in
             do throws(RecordError) {
                 return try body(bytes)
             } catch {

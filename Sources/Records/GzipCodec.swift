@@ -15,8 +15,8 @@ enum GzipCodec {
             invariant(result == Z_OK, "zlib can't compress: \(result)")
             defer { deflateEnd(stream) }
             feed(bytes, to: stream)
-            let room = Int(deflateBound(stream, UInt(bytes.count)))
-            output.writeWithUnsafeMutableBytes(minimumWritableBytes: room) { free in
+            let bound = Int(deflateBound(stream, UInt(bytes.count)))
+            output.writeWithUnsafeMutableBytes(minimumWritableBytes: bound) { free in
                 stream.pointee.next_out = free.bindMemory(to: UInt8.self).baseAddress
                 stream.pointee.avail_out = UInt32(clamping: free.count)
                 result = deflate(stream, Z_FINISH)

@@ -105,7 +105,8 @@ extension JSONScanner {
         guard let step = steps.first else {
             if isContainer { return wanted == nil ? true : passValue() }
             if first == .quote {
-                return string().map { text in wanted.map { Self.spells(text, $0) } ?? true }
+                return string().map { text in wanted.map { Self.unescapedEquals(text, $0) } ?? true
+                }
             }
             return literal().map { text in wanted.map { text.equals($0) } ?? true }
         }
@@ -118,7 +119,7 @@ extension JSONScanner {
             var isOnPath = step == .any
             if first == .openBrace {
                 guard peek() == .quote, let name = string(), take(.colon) else { return nil }
-                if case .member(let member) = step { isOnPath = Self.spells(name, member) }
+                if case .member(let member) = step { isOnPath = Self.unescapedEquals(name, member) }
             } else if step == .element(index) {
                 isOnPath = true
             }
@@ -133,7 +134,7 @@ extension JSONScanner {
     private mutating func passValue() -> Bool? { skipValue() ? false : nil }
 
     /// Returns whether the contents of a JSON string equal `wanted` once unescaped.
-    private static func spells(_ text: UnsafeRawBufferPointer, _ wanted: [UInt8]) -> Bool {
+    private static func unescapedEquals(_ text: UnsafeRawBufferPointer, _ wanted: [UInt8]) -> Bool {
         // An escape sequence is longer than its character, but at most six times as long.
         guard text.count >= wanted.count, text.count / 6 <= wanted.count else { return false }
         guard text.find(.backslash) != nil else { return text.equals(wanted) }

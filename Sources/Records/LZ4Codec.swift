@@ -15,8 +15,8 @@ enum LZ4Codec {
 
     static func compress(_ bytes: UnsafeRawBufferPointer, into output: inout ByteBuffer) {
         var preferences = preferences(size: bytes.count)
-        let room = LZ4F_compressFrameBound(bytes.count, &preferences)
-        output.writeWithUnsafeMutableBytes(minimumWritableBytes: room) { free in
+        let bound = LZ4F_compressFrameBound(bytes.count, &preferences)
+        output.writeWithUnsafeMutableBytes(minimumWritableBytes: bound) { free in
             let size = LZ4F_compressFrame(
                 free.baseAddress, free.count, bytes.baseAddress, bytes.count, &preferences)
             invariant(LZ4F_isError(size) == 0, "lz4 can't compress: \(message(size))")

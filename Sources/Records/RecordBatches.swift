@@ -21,7 +21,7 @@ package enum RecordBatches {
     package static func validateForAppend(
         _ buffer: ByteBuffer, maxBatchBytes: Int
     ) throws(RecordError) -> [RecordBatchHeader] {
-        try AppendRules(maxBatchBytes: maxBatchBytes).apply(to: buffer).headers
+        try BatchValidator(maxBatchBytes: maxBatchBytes).apply(to: buffer).headers
     }
 
     /// Compresses an uncompressed batch; returns it unchanged if that would not make it smaller.
@@ -65,7 +65,7 @@ package enum RecordBatches {
     /// Sets a batch's producer id, epoch and base sequence, by which brokers deduplicate it.
     ///
     /// A malformed batch is left unchanged.
-    package static func number(
+    package static func setProducerState(
         _ batch: inout ByteBuffer, producerID: Int64, producerEpoch: Int16, baseSequence: Int32,
         isTransactional: Bool = false
     ) {

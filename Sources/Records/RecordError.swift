@@ -67,22 +67,22 @@ extension RecordError: CustomStringConvertible {
             "the record batch has format version \(magic); only version 2 is supported"
         case .checksumMismatch(let stored, let computed):
             "the record batch is corrupt: stored checksum \(stored), computed checksum \(computed)"
-        case .invalidHeader(let flaw):
-            "the record batch's header is invalid: \(flaw)"
-        case .invalidRecord(let index, let flaw):
-            "record \(index) of the batch is invalid: \(flaw)"
-        case .invalidTimestamp(let flaw):
-            "the record batch's timestamps are invalid: \(flaw)"
-        case .refusedRecords(let records, _, let flaw):
-            "record \(records.first ?? 0) of the batch is rejected: \(flaw)"
+        case .invalidHeader(let reason):
+            "the record batch's header is invalid: \(reason)"
+        case .invalidRecord(let index, let reason):
+            "record \(index) of the batch is invalid: \(reason)"
+        case .invalidTimestamp(let reason):
+            "the record batch's timestamps are invalid: \(reason)"
+        case .refusedRecords(let records, _, let reason):
+            "record \(records.first ?? 0) of the batch is rejected: \(reason)"
                 + (records.count > 1 ? " (\(records.count) records are rejected)" : "")
         case .tooLarge(let bytes, let limit):
             "the record batch has \(bytes) bytes, more than the limit of \(limit); "
                 + "send smaller batches or raise max.message.bytes"
         case .unsupportedCompression(let codec):
             "compression type \(codec) is not supported; use gzip, snappy, lz4, zstd or none"
-        case .invalidCompression(let codec, let flaw):
-            "the batch's records are not valid \(codec.name): \(flaw)"
+        case .invalidCompression(let codec, let reason):
+            "the batch's records are not valid \(codec.name): \(reason)"
         case .decompressedTooLarge(let limit):
             "the batch's records have more than \(limit) bytes once decompressed; "
                 + "send smaller batches"

@@ -72,7 +72,7 @@ package struct RecordSearch: Sendable {
     package private(set) var hits: [RecordHit] = []
     /// The approximate memory of the hits.
     package private(set) var bytesOfHits = 0
-    private var hasRoom = true
+    private var hasCapacity = true
 
     /// The limit on `bytesOfHits`, which only a single hit may exceed.
     private static let maxBytesOfHits = 4 << 20
@@ -80,7 +80,7 @@ package struct RecordSearch: Sendable {
     /// The overhead of a hit, and of each of its headers.
     private static let overheadBytes = 64
     /// One call stops after decompressing this much, since a few compressed bytes may expand to very many.
-    private static let maxUnpackedBytes = 8 << 20
+    private static let maxDecompressedBytesPerScan = 8 << 20
 
     /// - Parameter maxHitBytes: the size to which a hit's key, headers and value together are truncated.
     package init(_ filter: RecordFilter, maxHits: Int, maxHitBytes: Int) {
@@ -90,19 +90,21 @@ package struct RecordSearch: Sendable {
     }
 
     /// Whether no more hits are accepted.
-    package var isFull: Bool { hits.count >= maxHits || !hasRoom }
+    package var isFull: Bool { hits.count >= maxHits || !hasCapacity }
 
     /// Scans complete batches with verified checksums; their offsets may have gaps.
     ///
     /// - Returns: the offset at which to resume, if the scan stopped early at the hit or decompression limit.
-    package mutating func look(
+    package mutating func scan(
         through batches: ByteBuffer, at offsets: Range<Offset>, leavingOut aborted: AbortedRecords
     ) throws(RecordError) -> Offset? {
         try batches.withUnsafeReadableBytes { bytes throws(RecordError) -> Offset? in
-            var (start, unpackedBytes) = (0, 0)
+            var (start, decompressedBytes) = (0, 0)
             while start < bytes.count {
                 let header = try RecordBatchHeader(ofWholeBatch: bytes, at: start)
-                guard unpackedBytes < Self.maxUnpackedBytes else { return header.baseOffset }
+                guard decompressedBytes < Self.maxDecompressedBytesPerScan else {
+                    return header.baseOffset
+                }
                 let stored = bytes.part(start + RecordBatchHeader.size..<start + header.totalSize)
                 start += header.totalSize
                 guard !header.isControl, header.recordCount > 0, !aborted.contains(header),
@@ -110,14 +112,14 @@ package struct RecordSearch: Sendable {
                 else { continue }
                 let next: Offset?
                 if codec == .none {
-                    next = try look(through: stored, of: header, at: offsets)
+                    next = try scan(through: stored, of: header, at: offsets)
                 } else {
-                    let unpacked = try codec.decompress(stored)
-                    unpackedBytes += unpacked.readableBytes
-                    next = try unpacked.withUnsafeReadableBytes {
+                    let decompressed = try codec.decompress(stored)
+                    decompressedBytes += decompressed.readableBytes
+                    next = try decompressed.withUnsafeReadableBytes {
                         records throws(RecordError) -> Offset? in
                         guard filter.mayMatch(within: records) else { return nil }
-                        return try look(through: records, of: header, at: offsets)
+                        return try scan(through: records, of: header, at: offsets)
                     }
                 }
                 if let next { return next }
@@ -127,7 +129,7 @@ package struct RecordSearch: Sendable {
     }
 
     /// Returns the offset at which to resume if the search has become full.
-    private mutating func look(
+    private mutating func scan(
         through records: UnsafeRawBufferPointer, of batch: RecordBatchHeader,
         at offsets: Range<Offset>
     ) throws(RecordError) -> Offset? {
@@ -148,8 +150,8 @@ package struct RecordSearch: Sendable {
                 try hasHeader(layout, index: index, in: records)
             else { continue }
             let size = min(layout.end - layout.afterOffset, maxHitBytes)
-            hasRoom = hits.isEmpty || bytesOfHits + size <= Self.maxBytesOfHits
-            guard hasRoom else { return offset }
+            hasCapacity = hits.isEmpty || bytesOfHits + size <= Self.maxBytesOfHits
+            guard hasCapacity else { return offset }
             try take(layout, index: index, offset: offset, timestamp: timestamp, from: records)
             if isFull { return offset + 1 }
         }
@@ -189,21 +191,21 @@ package struct RecordSearch: Sendable {
         }
         let key = layout.key.map { copy($0, limit: maxHitBytes) }
         var record = Record(offset: offset, timestamp: timestamp, key: key, value: nil)
-        var room = maxHitBytes - (key?.readableBytes ?? 0)
+        var remaining = maxHitBytes - (key?.readableBytes ?? 0)
         // Large headers and a large value must not crowd each other out.
-        let roomOfValue = min(layout.value?.count ?? 0, room / 2)
-        room -= roomOfValue
+        let valueReserve = min(layout.value?.count ?? 0, remaining / 2)
+        remaining -= valueReserve
         var cursor = ByteCursor(records, from: layout.headers)
         try layout.walkHeaders(&cursor, index: index) { name, value in
-            guard name.count <= room, record.headers.count < Self.maxHeaders else { return }
-            room -= name.count
-            let value = value.map { copy($0, limit: room) }
-            room -= value?.readableBytes ?? 0
+            guard name.count <= remaining, record.headers.count < Self.maxHeaders else { return }
+            remaining -= name.count
+            let value = value.map { copy($0, limit: remaining) }
+            remaining -= value?.readableBytes ?? 0
             taken += name.count + Self.overheadBytes
             record.headers.append(
                 RecordHeader(name: String(decoding: records[name], as: UTF8.self), value: value))
         }
-        record.value = layout.value.map { copy($0, limit: room + roomOfValue) }
+        record.value = layout.value.map { copy($0, limit: remaining + valueReserve) }
         if record.headers.count < layout.headerCount { isTruncated = true }
         hits.append(
             RecordHit(record: record, isTruncated: isTruncated, valueBytes: layout.value?.count))

@@ -39,7 +39,7 @@ package struct RecordReader: Sendable {
     private let includesControlBatches: Bool
     private let checksCRC: Bool
     private let maxDecompressedBytes: Int
-    private let leftOut: AbortedRecords
+    private let aborted: AbortedRecords
 
     /// The batch that the last record came from.
     package private(set) var batch: RecordBatchHeader?
@@ -62,9 +62,9 @@ package struct RecordReader: Sendable {
     package init(
         _ buffer: ByteBuffer, includesControlBatches: Bool = false, checksCRC: Bool = true,
         maxDecompressedBytes: Int = Compression.maxDecompressedBytes,
-        leavingOut leftOut: AbortedRecords = AbortedRecords()
+        leavingOut aborted: AbortedRecords = AbortedRecords()
     ) {
-        self.leftOut = leftOut
+        self.aborted = aborted
         self.maxDecompressedBytes = maxDecompressedBytes
         self.buffer = buffer
         self.includesControlBatches = includesControlBatches
@@ -122,7 +122,7 @@ package struct RecordReader: Sendable {
         }
         nextBatch = start + header.totalSize
         nextOffset = header.nextOffset
-        guard includesControlBatches || !header.isControl, !leftOut.contains(header) else { return }
+        guard includesControlBatches || !header.isControl, !aborted.contains(header) else { return }
         let stored = buffer.getSlice(
             at: buffer.readerIndex + start + RecordBatchHeader.size,
             length: header.totalSize - RecordBatchHeader.size)

@@ -86,7 +86,7 @@ enum SnappyCodec {
         guard size <= block.count * 22 else {
             throw .invalidCompression(.snappy, "a block declares an impossible size")
         }
-        try output.write(room: size) { free throws(RecordError) in
+        try output.write(minimumBytes: size) { free throws(RecordError) in
             var written = size
             let status = snappy_uncompress(
                 input, block.count, free.bindMemory(to: CChar.self).baseAddress, &written)

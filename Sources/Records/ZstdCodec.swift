@@ -18,8 +18,8 @@ enum ZstdCodec {
         make: { ZSTD_createDCtx() }, destroy: { ZSTD_freeDCtx($0) })
 
     static func compress(_ bytes: UnsafeRawBufferPointer, into output: inout ByteBuffer) {
-        let room = ZSTD_compressBound(bytes.count)
-        output.writeWithUnsafeMutableBytes(minimumWritableBytes: room) { free in
+        let capacity = ZSTD_compressBound(bytes.count)
+        output.writeWithUnsafeMutableBytes(minimumWritableBytes: capacity) { free in
             let size = encoders.withContext { context in
                 ZSTD_compressCCtx(
                     context, free.baseAddress, free.count, bytes.baseAddress, bytes.count, level)
@@ -32,13 +32,13 @@ enum ZstdCodec {
     static func decompress(
         _ bytes: UnsafeRawBufferPointer, into output: inout BoundedOutput
     ) throws(RecordError) {
-        var room = try firstRoom(for: bytes, limit: output.limit)
+        var capacity = try initialCapacity(for: bytes, limit: output.limit)
         while true {
             var isTooSmall = false
-            try output.write(room: max(room, 1)) { free throws(RecordError) in
+            try output.write(minimumBytes: max(capacity, 1)) { free throws(RecordError) in
                 let size = decoders.withContext { context in
                     ZSTD_decompressDCtx(
-                        context, free.baseAddress, min(free.count, room), bytes.baseAddress,
+                        context, free.baseAddress, min(free.count, capacity), bytes.baseAddress,
                         bytes.count)
                 }
                 guard ZSTD_isError(size) != 0 else { return size }
@@ -49,15 +49,15 @@ enum ZstdCodec {
                 return 0
             }
             guard isTooSmall else { return }
-            guard room < output.limit else { throw .decompressedTooLarge(limit: output.limit) }
-            room = min(room < 1 << 40 ? max(room, 4096) * 4 : room, output.limit)
+            guard capacity < output.limit else { throw .decompressedTooLarge(limit: output.limit) }
+            capacity = min(capacity < 1 << 40 ? max(capacity, 4096) * 4 : capacity, output.limit)
         }
     }
 
     /// Returns the content size that the frames declare, or an estimate if one declares none.
     ///
     /// Legacy (pre-RFC) frames are rejected, even if the library supports them.
-    private static func firstRoom(
+    private static func initialCapacity(
         for bytes: UnsafeRawBufferPointer, limit: Int
     ) throws(RecordError) -> Int {
         // ZSTD_CONTENTSIZE_UNKNOWN and ZSTD_CONTENTSIZE_ERROR, macros that Swift does not import.

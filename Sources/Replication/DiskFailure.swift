@@ -1,7 +1,7 @@
 /// What the failure of a log directory means for the broker.
 package enum DiskFailure: Equatable, Sendable {
     /// The replicas in the failed directories are offline, and the broker serves the others.
-    case brokerGoesOn
+    case brokerContinues
     /// The required directory has failed, or all have.
     case brokerStops
 
@@ -20,6 +20,6 @@ package enum DiskFailure: Equatable, Sendable {
     package init(_ directories: [Directory]) {
         let isRequiredOneGone = directories.contains { $0.hasFailed && $0.isRequired }
         let isAnyLeft = directories.contains { !$0.hasFailed }
-        self = isAnyLeft && !isRequiredOneGone ? .brokerGoesOn : .brokerStops
+        self = isAnyLeft && !isRequiredOneGone ? .brokerContinues : .brokerStops
     }
 }

@@ -45,7 +45,7 @@ package struct EpochEnd: Equatable, Sendable {
 }
 
 /// The leader's decision on a follower's fetch.
-package enum FetchVerdict: Equatable, Sendable {
+package enum FollowerFetchDecision: Equatable, Sendable {
     /// The logs match below the fetch offset: send the following records, if any.
     case serve
     /// The logs diverge below the fetch offset; the follower must truncate.

@@ -28,7 +28,7 @@ package struct PartitionFollower: Sendable {
     }
 
     /// The leader's fetch response for this partition.
-    package struct Answer: Equatable, Sendable {
+    package struct Response: Equatable, Sendable {
         package enum Content: Equatable, Sendable {
             /// Record batches from `fetchOffset` on; `nil` if there are none.
             case batches(Batches?)
@@ -138,14 +138,14 @@ package struct PartitionFollower: Sendable {
     ///
     /// - Parameter epochEnd: returns the local log's end offset for an epoch.
     package mutating func received(
-        _ answer: Answer, epochEnd: (LeaderEpoch) -> EpochEnd
+        _ response: Response, epochEnd: (LeaderEpoch) -> EpochEnd
     ) -> Action {
         // P9: a response counts only if its epochs and offset are still the current ones. The offset alone is not
         // enough: a truncated log can grow back to its old length.
-        guard answer.leaderEpoch == leaderEpoch, answer.fetchOffset == logEndOffset,
-            answer.lastFetchedEpoch == lastEpoch
+        guard response.leaderEpoch == leaderEpoch, response.fetchOffset == logEndOffset,
+            response.lastFetchedEpoch == lastEpoch
         else { return .ignore }
-        switch answer.content {
+        switch response.content {
         case .diverging(let leaderEnd):
             // P7: truncate by leader epoch, never by high watermark. P8: a diverging response changes neither the high
             // watermark nor the log start offset.
@@ -153,13 +153,13 @@ package struct PartitionFollower: Sendable {
         case .outOfRange:
             // The local log ends below the leader's start, or is empty, or its newest epoch is older than all of the
             // leader's. Whenever epochs can be compared, the response is `diverging` instead.
-            return .restart(at: answer.logStartOffset)
+            return .restart(at: response.logStartOffset)
         case .batches(let batches?):
             if let violation = violation(in: batches) { return .refuse(violation) }
-            leaderHighWatermark = max(leaderHighWatermark, answer.highWatermark)
+            leaderHighWatermark = max(leaderHighWatermark, response.highWatermark)
             return .append
         case .batches(nil):
-            leaderHighWatermark = max(leaderHighWatermark, answer.highWatermark)
+            leaderHighWatermark = max(leaderHighWatermark, response.highWatermark)
             raiseHighWatermark()
             return .nothingNew
         }

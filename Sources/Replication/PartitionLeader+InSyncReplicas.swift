@@ -5,7 +5,7 @@ extension PartitionLeader {
     ///
     /// P4, P12: it includes the ISR, the ELR and the members of every proposal that may have been accepted, so an
     /// expansion counts immediately and a shrink only once it is committed.
-    package var awaitedReplicas: Set<NodeID> {
+    package var maximalISR: Set<NodeID> {
         if breaks(.dropAtOnce), let inFlight { return Set(inFlight.isr.map(\.id)) }
         var awaited = unsettledMembers
         awaited.formUnion(assignment.isr)
@@ -47,7 +47,7 @@ extension PartitionLeader {
             guard let proposal else { return [] }
             retain(proposal, now: now)
         }
-        return consequences(now: now)
+        return evaluate(now: now)
     }
 
     /// Keeps the members of a possibly accepted proposal in the maximal ISR (P12).
@@ -92,7 +92,7 @@ extension PartitionLeader {
     ///
     /// Such a replica may have fewer records than it reported: a corrupt log, for example, is truncated within the same
     /// leader epoch and broker epoch.
-    mutating func forgetOutsiders(of newAssignment: PartitionAssignment) {
+    mutating func resetProgressOutsideISR(of newAssignment: PartitionAssignment) {
         let isr = Set(newAssignment.isr)
         let isOurs =
             unsettledISRs.contains(isr) || inFlight.map { Set($0.isr.map(\.id)) == isr } ?? false
@@ -111,7 +111,7 @@ extension PartitionLeader {
         guard let members = wantedISR(now: now) else { return nil }
         for replica in assignment.isr
         where holdsUpWrites(replica) && !members.contains(where: { $0.id == replica }) {
-            probations[replica, default: Probation()].begin(
+            probations[replica, default: Probation()].start(
                 from: assignment.partitionEpoch, limit: configuration.maxWriteWait, now: now)
         }
         attempts += 1
@@ -181,8 +181,8 @@ extension PartitionLeader {
                 caughtUpAt + configuration.maxReplicaLag + .nanoseconds(1)
             deadline = min(deadline ?? .distantFuture, overdue)
         }
-        if let nextLook = waitingWrites.nextLook(limit: configuration.maxWriteWait) {
-            deadline = min(deadline ?? .distantFuture, nextLook)
+        if let nextCheck = waitingWrites.nextCheck(limit: configuration.maxWriteWait) {
+            deadline = min(deadline ?? .distantFuture, nextCheck)
         }
         if let end = nextProbationEnd { deadline = min(deadline ?? .distantFuture, end) }
         if isRetryDue { deadline = retryAt }

@@ -32,7 +32,7 @@ extension PartitionLeader {
     }
 
     /// Reports a new high watermark to the probations of the followers outside the ISR.
-    mutating func tellProbations(now: MonotonicTime) {
+    mutating func updateProbations(now: MonotonicTime) {
         guard !probations.isEmpty else { return }
         for replica in assignment.replicas where !assignment.isr.contains(replica) {
             probations[replica]?.committed(

@@ -118,7 +118,7 @@ package struct PartitionLeader: Sendable {
 
     /// Returns the effects of the initial state, such as a commit when this replica is the whole ISR.
     package mutating func start(now: MonotonicTime) -> [Effect] {
-        consequences(now: now)
+        evaluate(now: now)
     }
 
     // MARK: The log
@@ -130,11 +130,11 @@ package struct PartitionLeader: Sendable {
     /// - Parameter lastContact: when a follower was last known to be connected with its last fetch still current; `nil`
     ///   if only that fetch is known.
     package mutating func appended(
-        to end: Offset, lastHeard: (NodeID) -> MonotonicTime? = { _ in nil }, now: MonotonicTime
+        to end: Offset, lastContact: (NodeID) -> MonotonicTime? = { _ in nil }, now: MonotonicTime
     ) -> [Effect] {
         invariant(end >= logEndOffset, "a leader's log fell from \(logEndOffset) to \(end)")
         for replica in assignment.replicas where replica != id {
-            guard let time = lastHeard(replica) else { continue }
+            guard let time = lastContact(replica) else { continue }
             followers[replica]?.confirm(at: time, logEnd: logEndOffset)
         }
         logEndOffset = end
@@ -155,7 +155,7 @@ package struct PartitionLeader: Sendable {
     package mutating func commitAwaited(to end: Offset, now: MonotonicTime) {
         awaitedEnd = max(awaitedEnd, end)
         waitingWrites.awaited(to: end, now: now)
-        lookAtWaitingWrites(now: now)
+        checkWaitingWrites(now: now)
     }
 
     /// Reports that retention or DeleteRecords has advanced the log start offset.
@@ -172,11 +172,11 @@ package struct PartitionLeader: Sendable {
     /// - Parameter epochEnd: returns the local log's end offset for an epoch.
     package mutating func fetched(
         _ fetch: FollowerFetch, epochEnd: (LeaderEpoch) -> EpochEnd, now: MonotonicTime
-    ) -> (verdict: FetchVerdict, effects: [Effect]) {
+    ) -> (verdict: FollowerFetchDecision, effects: [Effect]) {
         // P9: serve only the exact leader epoch. P17: followers of a newer leader therefore never advance a replaced
         // leader's high watermark.
         guard fetch.leaderEpoch == leaderEpoch || breaks(.countOldEpochs) else {
-            let refusal: FetchVerdict.Refusal =
+            let refusal: FollowerFetchDecision.Refusal =
                 fetch.leaderEpoch < leaderEpoch ? .fencedLeaderEpoch : .unknownLeaderEpoch
             return (.refused(refusal), [])
         }
@@ -185,12 +185,14 @@ package struct PartitionLeader: Sendable {
         // fetch would make the current one's fetches look stale.
         let registered = brokers[fetch.follower]?.epoch ?? .none
         guard fetch.brokerEpoch == registered else {
-            let refusal: FetchVerdict.Refusal =
+            let refusal: FollowerFetchDecision.Refusal =
                 fetch.brokerEpoch < registered ? .staleBrokerEpoch : .unknownBrokerEpoch
             return (.refused(refusal), [])
         }
         // P8: a diverging fetch records no progress, because the follower's offsets refer to other records.
-        if let verdict = disagreement(with: fetch, epochEnd: epochEnd) { return (verdict, []) }
+        if let decision = validationFailure(with: fetch, epochEnd: epochEnd) {
+            return (decision, [])
+        }
         let durableEnd = min(fetch.durableEnd, fetch.position)
         progress.record(
             brokerEpoch: fetch.brokerEpoch, position: fetch.position,
@@ -200,17 +202,17 @@ package struct PartitionLeader: Sendable {
             logEnd: logEndOffset, now: now)
         followers[fetch.follower] = progress
         if let end = progress.countedEnd {
-            probations[fetch.follower]?.heard(
+            probations[fetch.follower]?.recordFetch(
                 countedEnd: end, highWatermark: highWatermark, limit: configuration.maxWriteWait,
                 now: now)
         }
-        return (.serve, consequences(now: now))
+        return (.serve, evaluate(now: now))
     }
 
     /// Returns why the fetch cannot be served from its offset; `nil` if the logs match below it.
-    private func disagreement(
+    private func validationFailure(
         with fetch: FollowerFetch, epochEnd: (LeaderEpoch) -> EpochEnd
-    ) -> FetchVerdict? {
+    ) -> FollowerFetchDecision? {
         // Nothing can be compared below the log start offset, so the follower restarts there.
         guard fetch.position >= logStartOffset else { return .refused(.offsetOutOfRange) }
         guard fetch.lastFetchedEpoch != .none else {
@@ -226,15 +228,15 @@ package struct PartitionLeader: Sendable {
     }
 
     /// Whether the follower's progress is known; a metadata change may have reset it.
-    package func hasHeard(of follower: NodeID) -> Bool { followers[follower]?.position != nil }
+    package func hasProgress(of follower: NodeID) -> Bool { followers[follower]?.position != nil }
 
     /// Whether a reassignment is adding `follower`, and it is not in the maximal ISR yet.
     package func isCopying(_ follower: NodeID) -> Bool {
-        assignment.addingReplicas.contains(follower) && !awaitedReplicas.contains(follower)
+        assignment.addingReplicas.contains(follower) && !maximalISR.contains(follower)
     }
 
     /// Whether the follower that sent `fetch` lacks records, the log start offset or the high watermark.
-    package func hasNews(for fetch: FollowerFetch) -> Bool {
+    package func hasUpdate(for fetch: FollowerFetch) -> Bool {
         if logEndOffset > fetch.position { return true }
         if let start = fetch.logStartOffset, min(logStartOffset, fetch.position) > start {
             return true
@@ -243,9 +245,9 @@ package struct PartitionLeader: Sendable {
     }
 
     /// The smallest known log start offset in the maximal ISR (the low watermark).
-    package var leastLogStart: Offset {
+    package var lowWatermark: Offset {
         var least = logStartOffset
-        for replica in awaitedReplicas where replica != id {
+        for replica in maximalISR where replica != id {
             least = min(least, followers[replica]?.logStartOffset ?? 0)
         }
         return least
@@ -263,7 +265,7 @@ package struct PartitionLeader: Sendable {
         // The response to a proposal and the metadata log can arrive in either order.
         guard newAssignment.partitionEpoch >= assignment.partitionEpoch else { return [] }
         if newAssignment.partitionEpoch > assignment.partitionEpoch {
-            forgetOutsiders(of: newAssignment)
+            resetProgressOutsideISR(of: newAssignment)
             adopt(newAssignment, now: now)
         } else {
             // The response did not include the ELR, offline or adding replicas; the metadata log does.
@@ -271,7 +273,7 @@ package struct PartitionLeader: Sendable {
             assignment.offlineReplicas = newAssignment.offlineReplicas
             assignment.addingReplicas = newAssignment.addingReplicas
         }
-        return consequences(now: now)
+        return evaluate(now: now)
     }
 
     /// Applies changes of the brokers' status or the topic's configuration.
@@ -281,7 +283,7 @@ package struct PartitionLeader: Sendable {
         self.brokers = brokers
         self.configuration = configuration
         if !configuration.countsDurableOnly { countedEnd = logEndOffset }
-        return consequences(now: now)
+        return evaluate(now: now)
     }
 
     // MARK: Time
@@ -290,7 +292,7 @@ package struct PartitionLeader: Sendable {
     package var nextDeadline: MonotonicTime? { nextISRDeadline }
 
     package mutating func tick(now: MonotonicTime) -> [Effect] {
-        consequences(now: now)
+        evaluate(now: now)
     }
 
     // MARK: Clients
@@ -311,7 +313,7 @@ package struct PartitionLeader: Sendable {
     // MARK: The high watermark
 
     /// Advances the high watermark and returns all effects that are due.
-    mutating func consequences(now: MonotonicTime) -> [Effect] {
+    mutating func evaluate(now: MonotonicTime) -> [Effect] {
         var effects = advance(now: now)
         if isBelowMinISR != wasBelowMinISR {
             wasBelowMinISR = isBelowMinISR
@@ -323,13 +325,13 @@ package struct PartitionLeader: Sendable {
 
     private mutating func advance(now: MonotonicTime) -> [Effect] {
         let effects = raiseHighWatermark()
-        if !effects.isEmpty { tellProbations(now: now) }
-        lookAtWaitingWrites(now: now)
+        if !effects.isEmpty { updateProbations(now: now) }
+        checkWaitingWrites(now: now)
         return effects
     }
 
-    private mutating func lookAtWaitingWrites(now: MonotonicTime) {
-        waitingWrites.look(
+    private mutating func checkWaitingWrites(now: MonotonicTime) {
+        waitingWrites.check(
             heldByMost: awaitedEnd > highWatermark ? endHeldByMost : nil,
             highWatermark: highWatermark, limit: configuration.maxWriteWait, now: now)
     }
@@ -341,7 +343,7 @@ package struct PartitionLeader: Sendable {
         // P5: the high watermark is the smallest counted end in the maximal ISR, and never decreases. So every replica
         // that can be elected cleanly has all committed records (P1, P2, P3).
         var committed = countedEnd
-        for member in awaitedReplicas where member != id && !breaks(.commitAlone) {
+        for member in maximalISR where member != id && !breaks(.commitAlone) {
             // A follower that has not fetched in this epoch may have none of its records.
             guard let end = followers[member]?.countedEnd else { return [] }
             committed = min(committed, end)
@@ -367,8 +369,8 @@ package struct PartitionLeader: Sendable {
             "start \(logStartOffset), hw \(highWatermark), end \(logEndOffset)")
         invariant(assignment.isr.contains(id), "leader \(id) outside its ISR \(assignment.isr)")
         invariant(
-            Set(assignment.isr + assignment.eligibleLeaderReplicas).isSubset(of: awaitedReplicas),
-            "\(assignment) is not contained in \(awaitedReplicas)")
+            Set(assignment.isr + assignment.eligibleLeaderReplicas).isSubset(of: maximalISR),
+            "\(assignment) is not contained in \(maximalISR)")
         invariant(
             followers.count == assignment.replicas.count - 1 && followers[id] == nil,
             "followers of \(assignment)")

@@ -15,12 +15,12 @@ struct Probation: Sendable {
     private var missing: (end: Offset, since: MonotonicTime)?
 
     /// The longest probation, in multiples of the write wait limit.
-    private static let maxPatience: Int64 = 64
+    private static let maxMultiplier: Int64 = 64
     /// The time without a removal after which earlier ones are forgotten, in the same unit.
-    private static let memory: Int64 = 4 * maxPatience
+    private static let memory: Int64 = 4 * maxMultiplier
 
     /// Starts the probation when the leader proposes an ISR without the follower.
-    mutating func begin(from partitionEpoch: PartitionEpoch, limit: Duration, now: MonotonicTime) {
+    mutating func start(from partitionEpoch: PartitionEpoch, limit: Duration, now: MonotonicTime) {
         guard departedFrom != partitionEpoch else { return }
         if (now - lastDeparture).nanoseconds / Self.memory > limit.nanoseconds { departures = 0 }
         departures += 1
@@ -36,7 +36,7 @@ struct Probation: Sendable {
     }
 
     /// Records a fetch that shows the follower at `countedEnd`.
-    mutating func heard(
+    mutating func recordFetch(
         countedEnd: Offset, highWatermark: Offset, limit: Duration, now: MonotonicTime
     ) {
         if let missing {
@@ -49,7 +49,7 @@ struct Probation: Sendable {
 
     /// Returns when the probation ends if the follower continues to keep up.
     func end(limit: Duration) -> MonotonicTime? {
-        let patience = min(1 << Int64(min(max(departures - 1, 0), 30)), Self.maxPatience)
-        return keepsUpSince.map { $0 + limit * Int(patience) }
+        let multiplier = min(1 << Int64(min(max(departures - 1, 0), 30)), Self.maxMultiplier)
+        return keepsUpSince.map { $0 + limit * Int(multiplier) }
     }
 }

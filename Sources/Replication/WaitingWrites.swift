@@ -12,7 +12,7 @@ struct WaitingWrites: Sendable {
     private struct Mark {
         var end: Offset
         var time: MonotonicTime
-        var patience: Duration
+        var timeout: Duration
     }
 
     /// Oldest first, and spaced apart to bound their number.
@@ -20,7 +20,7 @@ struct WaitingWrites: Sendable {
     private static let maxMarks = 16
     /// The time base of the marks, which advances only during `check`.
     private var clock = MonotonicTime.zero
-    private var lastLook = MonotonicTime.zero
+    private var lastCheck = MonotonicTime.zero
     /// The one write whose time to reach the majority is being measured.
     private var sample: (end: Offset, since: MonotonicTime)?
     /// The result of the last measurement.
@@ -34,7 +34,7 @@ struct WaitingWrites: Sendable {
     /// - Parameters:
     ///   - end: the offset that the majority has reached; `nil` if no write waits or no follower is removable.
     ///   - limit: how long a write may wait.
-    mutating func look(
+    mutating func check(
         heldByMost end: Offset?, highWatermark: Offset, limit: Duration, now: MonotonicTime
     ) {
         if let sample, sample.end <= max(end ?? highWatermark, highWatermark) {
@@ -43,9 +43,9 @@ struct WaitingWrites: Sendable {
         }
         guard let end, end > highWatermark else { return clear() }
         // A longer gap between two checks means that the leader was paused.
-        let gap = max(0, min((now - lastLook).nanoseconds, limit.nanoseconds / 2))
+        let gap = max(0, min((now - lastCheck).nanoseconds, limit.nanoseconds / 2))
         clock.nanoseconds += gap
-        lastLook = now
+        lastCheck = now
         if let first = marks.first, first.end <= highWatermark {
             marks.removeAll { $0.end <= highWatermark }
         }
@@ -55,8 +55,8 @@ struct WaitingWrites: Sendable {
             else { return }
         }
         // Allow twice the majority's time, with a cap: the majority may have been paused and have recovered.
-        let patience = max(limit, min(usualWait * 2, limit * 8))
-        marks.append(Mark(end: end, time: clock, patience: patience))
+        let timeout = max(limit, min(usualWait * 2, limit * 8))
+        marks.append(Mark(end: end, time: clock, timeout: timeout))
     }
 
     mutating func clear() {
@@ -65,15 +65,15 @@ struct WaitingWrites: Sendable {
 
     /// The offset that was overdue at the last check; a follower below it is delaying writes.
     var overdueEnd: Offset? {
-        guard let oldest = marks.first, clock - oldest.time > oldest.patience else { return nil }
+        guard let oldest = marks.first, clock - oldest.time > oldest.timeout else { return nil }
         return oldest.end
     }
 
     /// Returns when to check next, early enough that the gap does not count as a pause.
-    func nextLook(limit: Duration) -> MonotonicTime? {
+    func nextCheck(limit: Duration) -> MonotonicTime? {
         guard let oldest = marks.first else { return nil }
-        let left = (oldest.patience - (clock - oldest.time)).nanoseconds + 1
+        let left = (oldest.timeout - (clock - oldest.time)).nanoseconds + 1
         let pause = max(1, limit.nanoseconds / 4)
-        return lastLook + .nanoseconds(left > 0 ? min(left, pause) : pause)
+        return lastCheck + .nanoseconds(left > 0 ? min(left, pause) : pause)
     }
 }

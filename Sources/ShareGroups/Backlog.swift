@@ -10,7 +10,7 @@ struct Backlog: Sendable {
     private struct Page: Sendable {
         /// One bit for each offset that has an entry.
         var mask: UInt32 = 0
-        var entries: [QueueEntry] = []
+        var entries: [BacklogEntry] = []
     }
 
     private typealias Item = OffsetIndex.Item
@@ -52,7 +52,7 @@ struct Backlog: Sendable {
         1 &<< UInt32(offset.rawValue % pageSize)
     }
 
-    subscript(offset: Offset) -> QueueEntry? {
+    subscript(offset: Offset) -> BacklogEntry? {
         guard offset.rawValue >= 0, let page = pages[Self.page(of: offset)] else { return nil }
         let bit = Self.bit(of: offset)
         return page.mask & bit == 0 ? nil : page.entries[(page.mask & (bit - 1)).nonzeroBitCount]
@@ -63,11 +63,11 @@ struct Backlog: Sendable {
         pageIndex.first.flatMap { entries(inPage: $0.offset).first?.offset }
     }
 
-    func entries(inPage number: Int64) -> [QueueEntry] { pages[number]?.entries ?? [] }
+    func entries(inPage number: Int64) -> [BacklogEntry] { pages[number]?.entries ?? [] }
 
     /// The entries from `start` up to `end`, exclusive.
-    func entries(from start: Offset = 0, to end: Offset = .max) -> [QueueEntry] {
-        var found: [QueueEntry] = []
+    func entries(from start: Offset = 0, to end: Offset = .max) -> [BacklogEntry] {
+        var found: [BacklogEntry] = []
         var next = Self.page(of: start)
         while let number = pageIndex.firstOffset(rank: 0, from: next), number <= Self.page(of: end)
         {
@@ -80,7 +80,7 @@ struct Backlog: Sendable {
     /// Adds or changes an entry.
     ///
     /// - Parameter isStored: false if the change need not survive a failover.
-    mutating func set(_ entry: QueueEntry, isStored: Bool = true) {
+    mutating func set(_ entry: BacklogEntry, isStored: Bool = true) {
         replace(at: entry.offset, with: entry)
         if isStored { changedPages.insert(Self.page(of: entry.offset)) }
     }
@@ -101,16 +101,16 @@ struct Backlog: Sendable {
 
     // MARK: Index queries
 
-    var heldCount: Int { locks.count }
+    var acquiredCount: Int { locks.count }
     var deadCount: Int { dead.count + deadLettersInFlight }
     var readyCount: Int { ready.count }
-    var behindKeyCount: Int { count - delayed.count - ready.count - heldCount - deadCount }
+    var blockedByKeyCount: Int { count - delayed.count - ready.count - acquiredCount - deadCount }
 
     func delayedCount(wallClock: Int64) -> Int {
         delayed.count - delayed.count(throughRank: wallClock)
     }
 
-    var held: [QueueEntry] { locks.offsets.sorted().compactMap { self[Offset($0)] } }
+    var acquired: [BacklogEntry] { locks.offsets.sorted().compactMap { self[Offset($0)] } }
 
     var firstLock: (offset: Offset, end: MonotonicTime)? {
         locks.first.map { (Offset($0.offset), MonotonicTime(nanoseconds: $0.rank)) }
@@ -122,23 +122,23 @@ struct Backlog: Sendable {
     var firstReady: Offset? {
         // A record with an unknown key may share it with any later record, so it blocks them.
         guard let first = ready.first, first.rank == Self.cached,
-            first.offset < keys.firstOffset(rank: QueueEntry.unknownKey) ?? .max
+            first.offset < keys.firstOffset(rank: BacklogEntry.unknownKey) ?? .max
         else { return nil }
         return Offset(first.offset)
     }
 
     /// The first record that must be fetched before it, or later ones, can be delivered.
     var firstMissing: Offset? {
-        let unknown = keys.firstOffset(rank: QueueEntry.unknownKey).map { max($0, ~$0) }
+        let unknown = keys.firstOffset(rank: BacklogEntry.unknownKey).map { max($0, ~$0) }
         return [unknown, ready.firstOffset(rank: Self.uncached)].compactMap { $0 }.min()
             .map { Offset($0) }
     }
 
     /// A dead record whose dead letter is not being written, preferring a cached one.
-    var firstDead: QueueEntry? { dead.first.flatMap { self[Offset($0.offset)] } }
+    var firstDead: BacklogEntry? { dead.first.flatMap { self[Offset($0.offset)] } }
 
     /// Returns whether another record is blocked by this acquired one.
-    func hasSuccessor(_ entry: QueueEntry) -> Bool {
+    func hasSuccessor(_ entry: BacklogEntry) -> Bool {
         keyItem(of: entry).flatMap { keys.firstOffset(rank: $0.rank, from: 0) } != nil
     }
 
@@ -158,7 +158,7 @@ struct Backlog: Sendable {
     func record(at offset: Offset) -> Record? { records[offset] }
 
     /// Like `set`, and also caches the entry's record.
-    mutating func set(_ entry: QueueEntry, caching record: Record, isStored: Bool) {
+    mutating func set(_ entry: BacklogEntry, caching record: Record, isStored: Bool) {
         var entry = entry
         entry.cachedBytes = Int32(clamping: record.size)
         records[entry.offset] = record
@@ -178,7 +178,7 @@ struct Backlog: Sendable {
 
     // MARK: Index maintenance
 
-    private mutating func replace(at offset: Offset, with new: QueueEntry?) {
+    private mutating func replace(at offset: Offset, with new: BacklogEntry?) {
         let old = self[offset]
         guard old != nil || new != nil else { return }
         if let old { index(old, isMember: false) }
@@ -194,18 +194,18 @@ struct Backlog: Sendable {
         if let new { index(new, isMember: true) }
     }
 
-    private mutating func store(_ entry: QueueEntry?, at offset: Offset) {
+    private mutating func store(_ entry: BacklogEntry?, at offset: Offset) {
         let (number, bit) = (Self.page(of: offset), Self.bit(of: offset))
         var page = pages.removeValue(forKey: number) ?? Page()
-        let (wasEmpty, place) = (page.mask == 0, (page.mask & (bit - 1)).nonzeroBitCount)
+        let (wasEmpty, position) = (page.mask == 0, (page.mask & (bit - 1)).nonzeroBitCount)
         if let entry, page.mask & bit != 0 {
-            page.entries[place] = entry
+            page.entries[position] = entry
         } else if let entry {
-            page.entries.insert(entry, at: place)
+            page.entries.insert(entry, at: position)
             page.mask |= bit
             count += 1
         } else {
-            page.entries.remove(at: place)
+            page.entries.remove(at: position)
             page.entries.shrink()
             page.mask &= ~bit
             count -= 1
@@ -216,14 +216,14 @@ struct Backlog: Sendable {
         }
     }
 
-    private mutating func index(_ entry: QueueEntry, isMember: Bool) {
+    private mutating func index(_ entry: BacklogEntry, isMember: Bool) {
         let offset = entry.offset.rawValue
         switch entry.state {
         case .available where entry.dueAt > 0:
             delayed.set(Item(rank: entry.dueAt, offset: offset), isMember: isMember)
         case .available:
             if isReady(entry) { setReady(entry, isMember) }
-        case .held(_, _, let until):
+        case .acquired(_, _, let until):
             locks.set(Item(rank: until.nanoseconds, offset: offset), isMember: isMember)
         case .dead(_, isBeingWritten: true):
             deadLettersInFlight += isMember ? 1 : -1
@@ -232,26 +232,26 @@ struct Backlog: Sendable {
         }
     }
 
-    private func cacheItem(of entry: QueueEntry) -> Item {
+    private func cacheItem(of entry: BacklogEntry) -> Item {
         Item(
             rank: entry.cachedBytes > 0 ? Self.cached : Self.uncached, offset: entry.offset.rawValue
         )
     }
 
-    private func keyItem(of entry: QueueEntry?) -> Item? {
-        guard isOrderedByKey, let entry, entry.keyHash != QueueEntry.noKey else { return nil }
+    private func keyItem(of entry: BacklogEntry?) -> Item? {
+        guard isOrderedByKey, let entry, entry.keyHash != BacklogEntry.noKey else { return nil }
         let offset = entry.offset.rawValue
-        return Item(rank: entry.keyHash, offset: entry.worker == nil ? offset : ~offset)
+        return Item(rank: entry.keyHash, offset: entry.consumer == nil ? offset : ~offset)
     }
 
-    private func isReady(_ entry: QueueEntry) -> Bool {
+    private func isReady(_ entry: BacklogEntry) -> Bool {
         guard entry.isAvailable, entry.dueAt <= 0 else { return false }
         guard let item = keyItem(of: entry) else { return true }
-        return item.rank != QueueEntry.unknownKey
+        return item.rank != BacklogEntry.unknownKey
             && keys.firstOffset(rank: item.rank) == item.offset
     }
 
-    private mutating func setReady(_ entry: QueueEntry, _ isMember: Bool) {
+    private mutating func setReady(_ entry: BacklogEntry, _ isMember: Bool) {
         guard ready.set(cacheItem(of: entry), isMember: isMember) else { return }
         readyBytes += isMember ? Int(entry.cachedBytes) : -Int(entry.cachedBytes)
     }

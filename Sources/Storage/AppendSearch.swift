@@ -1,18 +1,16 @@
-import Essentials
-
 /// Loads the file and index of the active segment, which the first append after a start needs.
 struct AppendSearch: LogSearch {
     let segmentsAtOnce = 1
 
     var failure: LogError? { nil }
 
-    func begin(in log: Log) throws(LogError) -> LogRead<Bool> { try log.prepareAppend() }
+    func restart(in log: Log) throws(LogError) -> LogRead<Bool> { try log.prepareAppend() }
     func isWithin(_ log: Log) -> Bool { true }
     func segmentsEnd(in log: Log, from first: Int) -> Int { log.segments.count }
     func mayBeIn(_ segment: Segment) -> Bool { true }
-    func start(in index: SegmentIndex) -> BatchPlace { index.lastPlace }
+    func start(in index: SegmentIndex) -> BatchLocation { index.lastLocation }
 
-    func look(in segment: SegmentReader) throws(LogError) -> Bool? {
+    func scan(in segment: SegmentReader) throws(LogError) -> Bool? {
         try segment.prepareAppend()
         return true
     }
@@ -20,11 +18,11 @@ struct AppendSearch: LogSearch {
 
 extension Log {
     /// Whether an append needs no disk read.
-    package var isAppendable: Bool { refusal != nil || active.isAppendable }
+    package var isAppendable: Bool { unavailableReason != nil || active.isAppendable }
 
     /// Loads what an append needs, or returns a `ColdRead` that does.
     package func prepareAppend() throws(LogError) -> LogRead<Bool> {
-        if refusal == .closed { throw .closed }
-        return try look(for: AppendSearch(), from: segments.count - 1)
+        if unavailableReason == .closed { throw .closed }
+        return try runSearch(for: AppendSearch(), from: segments.count - 1)
     }
 }

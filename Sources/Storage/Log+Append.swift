@@ -12,7 +12,7 @@ extension Log {
     ) throws(LogError) -> Range<Offset> {
         try checkWritable()
         guard leaderEpoch >= epochs.latest else {
-            throw .epochFell(from: epochs.latest, to: leaderEpoch)
+            throw .epochDecreased(from: epochs.latest, to: leaderEpoch)
         }
         var batches = batches
         var headers = headers
@@ -62,7 +62,7 @@ extension Log {
                 throw .notContiguous(expected: next, found: header.baseOffset)
             }
             guard header.leaderEpoch >= epoch else {
-                throw .epochFell(from: epoch, to: header.leaderEpoch)
+                throw .epochDecreased(from: epoch, to: header.leaderEpoch)
             }
             if let limit, header.leaderEpoch > limit {
                 throw .epochTooNew(header.leaderEpoch, limit: limit)
@@ -84,10 +84,10 @@ extension Log {
         _ batches: ByteBuffer, _ headers: [RecordBatchHeader], firstEpoch: LeaderEpoch
     ) throws(LogError) -> Range<Offset> {
         let known = epochs
-        let makesWay = firstEpoch < epochs.latest && epochs.truncate(to: logEndOffset)
+        let dropsEmptyEpoch = firstEpoch < epochs.latest && epochs.truncate(to: logEndOffset)
         do throws(LogError) {
             let range = try append(batches, headers)
-            if makesWay { epochsChanged(from: range.lowerBound) }
+            if dropsEmptyEpoch { epochsChanged(from: range.lowerBound) }
             return range
         } catch {
             epochs = known
@@ -136,7 +136,7 @@ extension Log {
             durableOffset = min(durableOffset, base)
             return range
         } catch {
-            guard logEndOffset == start, refusal == nil else { throw goOffline(error) }
+            guard logEndOffset == start, unavailableReason == nil else { throw goOffline(error) }
             do throws(FileError) {
                 try segment.remove()
             } catch let failure {
@@ -188,7 +188,7 @@ extension Log {
         for header in headers where header.leaderEpoch > epochs.latest {
             assignEpoch(header.leaderEpoch, startOffset: header.baseOffset)
         }
-        noteProducers(batches, headers, firstNew: segmentCount)
+        updateProducers(batches, headers, firstNew: segmentCount)
         return range
     }
 
@@ -200,7 +200,7 @@ extension Log {
         try batches.withUnsafeReadableBytes { bytes throws(LogError) in
             try segment.append(
                 UnsafeRawBufferPointer(rebasing: bytes[from..<(from + range.count)]),
-                headers: headers, fillsAheadFrom: config.fillsAheadFrom)
+                headers: headers, zeroFillThreshold: config.zeroFillThreshold)
         }
     }
 
@@ -238,21 +238,21 @@ extension Log {
 
     private func startSegment(at base: Offset) throws(LogError) {
         let full = active
-        if full.wasCutBack {
+        if full.hasUnsyncedRollback {
             // Once a later segment exists, recovery may not check for rolled-back bytes that a power loss restores
             // here.
-            try health.watch { () throws(FileError) in try full.syncCutBack() }
+            try health.watch { () throws(FileError) in try full.syncRollback() }
         }
         let next = try io { () throws(FileError) in
             // Trim first: a sealed segment holds only batches. The next flush makes that durable.
-            try full.giveBackReserve()
+            try full.trim()
             return try Segment.create(
                 baseOffset: base, directory: directory, fileSystem: fileSystem,
                 interval: config.indexIntervalBytes)
         }
         full.writeIndex()
         segments.append(next)
-        noteRead(full)
+        markRecentlyRead(full)
         // S7: a new segment counts only once its directory entry is durable, which the next flush ensures.
         directoryChanges.made += 1
     }
@@ -267,13 +267,13 @@ extension Log {
         return size <= min(config.segmentBytes, Int(Int32.max))
             && header.lastOffset - active.baseOffset <= Int64(Int32.max)
             && active.indexBytes < config.maxIndexBytes
-            && !isTooYoung(header, for: active.firstTimestamp ?? first?.maxTimestamp)
+            && !exceedsSegmentAge(header, for: active.firstTimestamp ?? first?.maxTimestamp)
     }
 
     /// Whether a batch is more than `segment.ms` newer than the segment's first.
     ///
     /// Uses batch timestamps and no clock, so that all replicas roll at the same batches.
-    private func isTooYoung(_ header: RecordBatchHeader, for first: Int64?) -> Bool {
+    private func exceedsSegmentAge(_ header: RecordBatchHeader, for first: Int64?) -> Bool {
         guard let age = config.segmentAge, let first, first >= 0, header.maxTimestamp > first else {
             return false
         }

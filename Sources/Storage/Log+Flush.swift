@@ -10,17 +10,17 @@ package struct FlushTicket: Sendable {
         let range: Range<Int>
 
         /// Whether the file was trimmed since its last sync.
-        let isCut: Bool
+        let isTrimmed: Bool
 
         var size: Int { range.upperBound }
 
         func sync() throws(FileError) {
-            if isCut { return try file.sync() }
+            if isTrimmed { return try file.sync() }
             if range.count > FlushTicket.largeBytes {
                 // Start the next chunk before waiting for this one, so that the disk never idles.
-                for start in stride(from: range.lowerBound, to: size, by: FlushTicket.pieceBytes) {
-                    let end = min(start + FlushTicket.pieceBytes, size)
-                    let next = end..<min(end + FlushTicket.pieceBytes, size)
+                for start in stride(from: range.lowerBound, to: size, by: FlushTicket.chunkBytes) {
+                    let end = min(start + FlushTicket.chunkBytes, size)
+                    let next = end..<min(end + FlushTicket.chunkBytes, size)
                     if !next.isEmpty { try file.writeOut(next, waits: false) }
                     try file.writeOut(start..<end, waits: true)
                 }
@@ -31,7 +31,7 @@ package struct FlushTicket: Sendable {
 
     /// Larger ranges are written in chunks, so that other syncs need not wait for all of it.
     private static let largeBytes = 1 << 20
-    private static let pieceBytes = 1 << 20
+    private static let chunkBytes = 1 << 20
 
     /// The log's generation; a truncation invalidates the ticket.
     let generation: UInt64
@@ -108,7 +108,7 @@ package struct FlushTicket: Sendable {
                 for ticket in staged { try ticket.folder.installEpochs() }
             }
             try volume.sync()
-            for ticket in tickets { ticket.folder.noteSynced() }
+            for ticket in tickets { ticket.folder.markSynced() }
         } catch {
             // It is unknown which log lost data.
             for ticket in tickets { ticket.health.fail("\(error)") }
@@ -147,7 +147,7 @@ extension Log {
                     FlushTicket.Work(
                         file: try segment.open(), segment: segment.baseOffset,
                         range: min(segment.durableSize, segment.size)..<segment.size,
-                        isCut: segment.isCutUnsynced))
+                        isTrimmed: segment.isTrimUnsynced))
             } catch {
                 failure = error
             }
@@ -172,7 +172,7 @@ extension Log {
             // A segment that was compacted meanwhile is smaller, and durable.
             if let index, work.size <= segments[index].size {
                 segments[index].durableSize = max(segments[index].durableSize, work.size)
-                if work.isCut { segments[index].cutWasSynced() }
+                if work.isTrimmed { segments[index].markTrimSynced() }
             }
         }
         if let changes = ticket.directoryChanges {
@@ -193,7 +193,7 @@ extension Log {
     ///
     /// S5: recovery points never pass durable data, so both offsets are bounded by `durableOffset`.
     package func checkpoint(highWatermark: Offset) -> LogCheckpoint? {
-        guard refusal == nil else { return nil }
+        guard unavailableReason == nil else { return nil }
         producers.states.forgetEndedTransactions(highWatermark: highWatermark)
         return LogCheckpoint(
             recoveryPoint: recoveryPoint, highWatermark: min(highWatermark, durableOffset),

@@ -24,7 +24,7 @@ extension Log {
     package func readCached(
         from offset: Offset, below end: Offset, maxBytes: Int
     ) throws(LogError) -> LogRead<ReadBatches> {
-        if refusal == .closed { throw .closed }
+        if unavailableReason == .closed { throw .closed }
         guard offset >= logStartOffset, offset <= logEndOffset else {
             throw .offsetOutOfRange(offset, valid: logStartOffset...logEndOffset)
         }
@@ -36,7 +36,7 @@ extension Log {
         let search = BatchSearch(
             offset: offset, end: end, logEnd: logEndOffset, epochs: epochs, maxBytes: maxBytes,
             interval: config.indexIntervalBytes)
-        return try look(for: search, from: segmentIndex(for: offset))
+        return try runSearch(for: search, from: segmentIndex(for: offset))
     }
 
     /// Returns the offset and timestamp of the first record below `end` with a timestamp of at least `timestamp`.
@@ -51,48 +51,48 @@ extension Log {
     package func findCached(
         timestamp: Int64, from start: Offset = 0, below end: Offset
     ) throws(LogError) -> LogRead<TimedOffset> {
-        if refusal == .closed { throw .closed }
+        if unavailableReason == .closed { throw .closed }
         let start = max(start, logStartOffset)
         let end = min(end, logEndOffset)
         guard start < end else { return .found(nil) }
         let search = TimeSearch(timestamp: timestamp, offsets: start..<end, epochs: epochs)
-        return try look(for: search, from: segmentIndex(for: start))
+        return try runSearch(for: search, from: segmentIndex(for: start))
     }
 
     /// Resumes a search with the outcome of its `ColdRead`.
     ///
     /// S14: a reader never sees a splice of truncated and new data. The search restarts if the log was truncated, or a
     /// segment was removed or replaced, during the read.
-    package func resume<Answer>(
-        _ outcome: ColdRead<Answer>.Outcome
-    ) throws(LogError) -> LogRead<Answer> {
-        if refusal == .closed { throw .closed }
+    package func resume<Output>(
+        _ outcome: ColdRead<Output>.Outcome
+    ) throws(LogError) -> LogRead<Output> {
+        if unavailableReason == .closed { throw .closed }
         let search = outcome.read.search
-        guard let next = takeOver(outcome.read), search.isWithin(self) else {
-            return try search.begin(in: self)
+        guard let next = adopt(outcome.read), search.isWithin(self) else {
+            return try search.restart(in: self)
         }
-        if let answer = try outcome.result.get() {
-            search.note(answer, in: self)
-            return .found(answer)
+        if let output = try outcome.result.get() {
+            search.cacheResult(output, in: self)
+            return .found(output)
         }
-        return try look(for: search, from: next)
+        return try runSearch(for: search, from: next)
     }
 
     /// Performs any disk reads on the calling thread.
-    private func wait<Answer>(for read: LogRead<Answer>) throws(LogError) -> Answer? {
+    private func wait<Output>(for read: LogRead<Output>) throws(LogError) -> Output? {
         var read = read
         while true {
             switch read {
-            case .found(let answer): return answer
+            case .found(let output): return output
             case .needsDisk(let cold): read = try resume(cold.perform())
             }
         }
     }
 
     /// Runs a search over the segments from index `first` on, without blocking.
-    func look<Answer>(
-        for search: some LogSearch<Answer>, from first: Int
-    ) throws(LogError) -> LogRead<Answer> {
+    func runSearch<Output>(
+        for search: some LogSearch<Output>, from first: Int
+    ) throws(LogError) -> LogRead<Output> {
         let end = search.segmentsEnd(in: self, from: first)
         for index in first..<max(first, end) {
             let segment = segments[index]
@@ -100,15 +100,15 @@ extension Log {
             let start = search.knownStart(in: segment, of: self)
             let reader = SegmentReader(segment, waits: false, start: start)
             do throws(LogError) {
-                let answer = try search.look(in: reader)
-                noteRead(segment)
-                if let answer {
-                    search.note(answer, in: self)
-                    return .found(answer)
+                let output = try search.scan(in: reader)
+                markRecentlyRead(segment)
+                if let output {
+                    search.cacheResult(output, in: self)
+                    return .found(output)
                 }
             } catch {
                 // The index may be wrong rather than the batches, and rebuilding it needs the disk.
-                guard error == .io(.wouldWait) || error.isOfBytes else { throw error }
+                guard error == .io(.wouldWait) || error.isCorruption else { throw error }
                 let parts = segments[index..<min(end, index + search.segmentsAtOnce)]
                 return .needsDisk(
                     ColdRead(
@@ -123,14 +123,14 @@ extension Log {
     }
 
     /// Adopts the files and indexes that a `ColdRead` loaded, and returns the next segment's index or `nil` if stale.
-    private func takeOver<Answer>(_ read: ColdRead<Answer>) -> Int? {
+    private func adopt<Output>(_ read: ColdRead<Output>) -> Int? {
         guard read.generation == generation else { return nil }
         var next: Int?
         for part in read.parts {
             let index = segmentIndex(for: part.baseOffset)
             guard segments[index].identity === part.identity else { return nil }
             segments[index].adopt(part)
-            noteRead(segments[index])
+            markRecentlyRead(segments[index])
             next = index + 1
         }
         return next
@@ -150,10 +150,10 @@ extension Log {
             do throws(LogError) {
                 try walk.run()
             } catch {
-                guard case .io(let cause) = error, cause.isOfOneDisk else { throw error }
+                guard case .io(let cause) = error, cause.isDiskFault else { throw error }
                 return (walk.nextOffset, error)
             }
-            if let flaw = walk.flaw { return (walk.nextOffset, flaw) }
+            if let flaw = walk.corruption { return (walk.nextOffset, flaw) }
             expected = walk.nextOffset
         }
         if let expected, expected < logEndOffset {

@@ -18,7 +18,7 @@ package struct RetentionPolicy: Sendable, Hashable {
 }
 
 /// A snapshot of a log's fully committed segments, from which retention works on any thread.
-package struct RetentionSurvey: Sendable {
+package struct RetentionSnapshot: Sendable {
     struct Item: Sendable {
         let baseOffset: Offset
         /// The next segment's base offset, or the log end offset.
@@ -105,7 +105,7 @@ package struct RetentionSurvey: Sendable {
         while true {
             switch try io({ () throws(FileError) in try scanner.next() }) {
             case .batch(let header, _): if header.recordCount > 0 { return true }
-            case .flaw: return true
+            case .invalid: return true
             case .end: return false
             }
         }
@@ -186,28 +186,28 @@ extension Log {
     /// - Parameter now: milliseconds since 1970.
     package func rollByWallClock(now: Int64) throws(LogError) {
         guard let maxAge = config.segmentAge, active.isAppendable,
-            let first = active.notedFirstTimestamp, first < 0
+            let first = active.cachedFirstTimestamp, first < 0
         else { return }
         let since = active.untimedSince ?? now
         active.untimedSince = since
-        if CompactionSurvey.age(of: since, now) > maxAge { try roll() }
+        if CompactionSnapshot.age(of: since, now) > maxAge { try roll() }
     }
 
     /// Returns a snapshot of the segments that lie entirely below `limit`, possibly including the active one.
     ///
     /// S10: retention removes only whole segments below the high watermark, which `limit` must not exceed.
-    package func survey(below limit: Offset) -> RetentionSurvey {
-        var items: [RetentionSurvey.Item] = []
+    package func retentionSnapshot(below limit: Offset) -> RetentionSnapshot {
+        var items: [RetentionSnapshot.Item] = []
         for (index, segment) in segments.enumerated() {
             let isLast = index == segments.count - 1
             let end = isLast ? logEndOffset : segments[index + 1].baseOffset
             guard end <= limit, !isLast || segment.size > 0 else { break }
             items.append(
-                RetentionSurvey.Item(
+                RetentionSnapshot.Item(
                     baseOffset: segment.baseOffset, endOffset: end, size: segment.size,
                     maxTimestamp: segment.maxTimestamp))
         }
-        return RetentionSurvey(
+        return RetentionSnapshot(
             items: items, byteCount: byteCount, generation: generation, directory: directory,
             fileSystem: fileSystem, interval: config.indexIntervalBytes)
     }
@@ -215,14 +215,16 @@ extension Log {
     /// Revalidates the log start offset that a snapshot yielded, and returns the offset to use or `nil` if it is stale.
     ///
     /// If all records have expired, the active segment is rolled first, so that an idle topic empties too.
-    package func confirm(_ start: Offset, by survey: RetentionSurvey) throws(LogError) -> Offset? {
+    package func confirm(_ start: Offset, by snapshot: RetentionSnapshot) throws(LogError)
+        -> Offset?
+    {
         // The log was truncated since the snapshot.
-        guard survey.generation == generation else { return nil }
-        for item in survey.items {
+        guard snapshot.generation == generation else { return nil }
+        for item in snapshot.items {
             guard let found = item.maxTimestamp else { continue }
             // The active segment may have grown since.
             for segment in segments.dropLast() where segment.baseOffset == item.baseOffset {
-                if segment.maxTimestamp == nil { segment.note(maxTimestamp: found) }
+                if segment.maxTimestamp == nil { segment.cache(maxTimestamp: found) }
             }
         }
         guard start > active.baseOffset else { return start }
@@ -232,9 +234,9 @@ extension Log {
     }
 
     /// Whether the snapshot's files may have been removed or replaced.
-    package func isOutdated(_ survey: RetentionSurvey) -> Bool {
-        refusal != nil || survey.generation != generation
-            || survey.items.first?.baseOffset != segments.first?.baseOffset
+    package func isOutdated(_ snapshot: RetentionSnapshot) -> Bool {
+        unavailableReason != nil || snapshot.generation != generation
+            || snapshot.items.first?.baseOffset != segments.first?.baseOffset
     }
 
     /// Prepares to advance the log start offset to `start`, which must be committed; `nil` if it is already there.
@@ -249,7 +251,7 @@ extension Log {
         guard start > logStartOffset else { return nil }
         // No record of the active segment would remain.
         if start == logEndOffset { try roll() }
-        startBeingNoted = max(startBeingNoted ?? start, start)
+        pendingLogStart = max(pendingLogStart ?? start, start)
         let changes = directoryChanges
         return LogStartTicket(
             start: start, folder: folder, generation: generation, store: store, files: files,
@@ -264,11 +266,11 @@ extension Log {
     /// Advances the log start offset as a performed ticket says, and returns the segments entirely below it.
     package func completeStart(_ ticket: LogStartTicket) -> RetiredSegments? {
         // A truncation or close has invalidated the ticket.
-        guard ticket.generation == generation, refusal == nil else { return nil }
+        guard ticket.generation == generation, unavailableReason == nil else { return nil }
         if let changes = ticket.directoryChanges {
             directoryChanges.durable = max(directoryChanges.durable, changes)
         }
-        if startBeingNoted == ticket.start { startBeingNoted = nil }
+        if pendingLogStart == ticket.start { pendingLogStart = nil }
         guard ticket.start > logStartOffset else { return nil }
         logStartOffset = ticket.start
         // The epoch file has extra entries now, but no wrong ones.

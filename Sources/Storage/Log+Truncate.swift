@@ -12,14 +12,14 @@ extension Log {
         guard offset >= logStartOffset else {
             throw .offsetOutOfRange(offset, valid: logStartOffset...logEndOffset)
         }
-        let isDamaged = refusal != nil
-        guard offset < logEndOffset || isDamaged else {
-            if epochs.truncate(to: logEndOffset) { try finishCut() }
+        let isCorrupt = unavailableReason != nil
+        guard offset < logEndOffset || isCorrupt else {
+            if epochs.truncate(to: logEndOffset) { try finishTruncation() }
             return
         }
         let number = segmentIndex(for: offset)
         let segment = segments[number]
-        let (position, end) = try cut(of: segment, at: min(offset, logEndOffset))
+        let (position, end) = try truncationPoint(of: segment, at: min(offset, logEndOffset))
         guard end >= logStartOffset else { return try truncateFully(andStartAt: logStartOffset) }
         // Resolve a swap first, because it could remove a new segment with a reused name.
         try health.watch { () throws(FileError) in try files.resolveSwap() }
@@ -27,17 +27,17 @@ extension Log {
         try store?.willTruncate(folder, to: end, generation: generation + 1)
         compactedTo = compactedTo.map { min($0, end) }
         generation += 1
-        if startBeingNoted != nil || isDamaged {
+        if pendingLogStart != nil || isCorrupt {
             // The checkpointed log start may be above the new end, and the log may grow past it again.
             try store?.setLogStart(folder, to: logStartOffset)
-            startBeingNoted = nil
+            pendingLogStart = nil
         }
         recent.truncate(to: end)
         // Before the files change: if that fails halfway, `abandon` must not expect the old records.
         logEndOffset = end
         durableOffset = min(durableOffset, end)
         do throws(LogError) {
-            try io { () throws(FileError) in try producers.prepareCut(to: end) }
+            try io { () throws(FileError) in try producers.prepareTruncation(to: end) }
             try removeSegments(after: number)
             try segment.truncate(to: position)
         } catch {
@@ -51,7 +51,7 @@ extension Log {
         } catch {
             throw goOffline(error)
         }
-        try finishCut()
+        try finishTruncation()
     }
 
     /// Durably empties the log and its epochs, and restarts it at `offset`.
@@ -68,10 +68,10 @@ extension Log {
         compactedTo = nil
         generation += 1
         let new = SegmentName(offset)
-        let prepared = "\(directory)/\(new.log)\(LogRecovery.anewSuffix)"
+        let prepared = "\(directory)/\(new.log)\(LogRecovery.restartSuffix)"
         do throws(LogError) {
             // The old log's producer state does not apply to the new one.
-            try io { () throws(FileError) in try producers.prepareCut(to: -1) }
+            try io { () throws(FileError) in try producers.prepareTruncation(to: -1) }
             // Checkpointing the log start offset is the commit point: from then on the new segment is the whole log.
             try health.watch { () throws(FileError) in
                 _ = try fileSystem.open(prepared, .create)
@@ -89,7 +89,7 @@ extension Log {
             }
             throw error
         }
-        startBeingNoted = nil
+        pendingLogStart = nil
         recent.removeAll()
         do throws(FileError) {
             // List the folder, to include leftovers of an earlier failed removal.
@@ -114,7 +114,7 @@ extension Log {
                 index: SegmentIndex(baseOffset: offset, interval: interval),
                 fileSystem: fileSystem, interval: interval)
         ]
-        setAside = []
+        quarantinedSegments = []
         forgetProducers()
         directoryChanges.durable = directoryChanges.made
         logStartOffset = offset
@@ -122,33 +122,34 @@ extension Log {
         durableOffset = offset
         epochs.removeAll()
         lastBatchEpoch = .none
-        try finishCut()
+        try finishTruncation()
     }
 
     func checkMayTruncate() throws(LogError) {
         try health.check()
-        guard let refusal else { return }
+        guard let unavailableReason else { return }
         // Truncation is how a corrupt log is repaired.
-        guard case .damaged = refusal else { throw refusal }
+        guard case .corrupt = unavailableReason else { throw unavailableReason }
     }
 
     /// Returns the last batch boundary in `segment` at or below `offset`.
-    private func cut(
+    private func truncationPoint(
         of segment: Segment, at offset: Offset
     ) throws(LogError) -> (position: Int, end: Offset) {
         guard offset > segment.baseOffset else { return (0, offset) }
-        if refusal == nil, let index = try? segment.loadIndex(),
-            let found = try? cut(of: segment, at: offset, from: index.place(for: offset))
+        if unavailableReason == nil, let index = try? segment.loadIndex(),
+            let found = try? truncationPoint(
+                of: segment, at: offset, from: index.location(for: offset))
         {
             return found
         }
         // The index may be wrong, or corruption above `offset` may prevent rebuilding it.
-        return try cut(of: segment, at: offset, from: segment.start)
+        return try truncationPoint(of: segment, at: offset, from: segment.start)
     }
 
     /// Reads only below `offset`, because corruption above is truncated anyway.
-    private func cut(
-        of segment: Segment, at offset: Offset, from start: BatchPlace
+    private func truncationPoint(
+        of segment: Segment, at offset: Offset, from start: BatchLocation
     ) throws(LogError) -> (position: Int, end: Offset) {
         var scanner = try segment.scanner(from: start, epochs: epochs, checksCRC: false)
         while true {
@@ -158,7 +159,7 @@ extension Log {
                 if header.nextOffset == offset { return (position + header.totalSize, offset) }
             case .end:
                 throw .missingRecords(from: segment.baseOffset, to: offset)
-            case .flaw(let error, let position):
+            case .invalid(let error, let position):
                 throw .corruptBatch(segment: segment.path, position: position, error)
             }
         }
@@ -166,15 +167,15 @@ extension Log {
 
     /// Durably removes the segments after index `number`, and the quarantined ones.
     private func removeSegments(after number: Int) throws(LogError) {
-        guard segments.count > number + 1 || !setAside.isEmpty else { return }
+        guard segments.count > number + 1 || !quarantinedSegments.isEmpty else { return }
         try io { () throws(FileError) in
             // Newest first, so that a crash leaves no gap.
-            for name in setAside.reversed() {
+            for name in quarantinedSegments.reversed() {
                 for file in [name.offsetIndex, name.timeIndex, name.log] {
                     try fileSystem.remove("\(directory)/\(file)")
                 }
             }
-            setAside = []
+            quarantinedSegments = []
             while segments.count > number + 1 {
                 try active.remove()
                 segments.removeLast()
@@ -184,16 +185,16 @@ extension Log {
     }
 
     /// Completes a truncation; a failure takes the log offline, because it cannot be rolled back.
-    private func finishCut() throws(LogError) {
+    private func finishTruncation() throws(LogError) {
         epochsChanged(from: -1)
         do throws(FileError) {
             // Write at once, or the old epochs would be applied to the records appended next.
             try files.writeEpochs(epochs.encoded, version: epochsVersion)
-            guard refusal != nil else { return }
-            try DamageMarker.remove(in: directory, fileSystem)
+            guard unavailableReason != nil else { return }
+            try CorruptionMarker.remove(in: directory, fileSystem)
         } catch {
             throw goOffline(.io(error))
         }
-        refusal = nil
+        unavailableReason = nil
     }
 }

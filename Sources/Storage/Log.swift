@@ -1,6 +1,4 @@
 package import Essentials
-import NIOCore
-import Records
 
 /// The append-only log of one partition: segments of record batches in one folder.
 ///
@@ -37,9 +35,9 @@ package final class Log {
     /// Counts the changes of `epochs`.
     private(set) var epochsVersion: UInt64 = 0
     /// While the epoch file is stale, the offset below which it is still correct; -1 if none of it is.
-    private var epochFileIsRightBelow = Offset(-1)
+    private var epochFileValidEnd = Offset(-1)
     /// The next flush writes the epoch file unless it already has this version.
-    private var askedEpochsVersion: UInt64 = 0
+    private var requestedEpochsVersion: UInt64 = 0
     var recent: RecentBatches
     var producers: LogProducers
 
@@ -57,16 +55,16 @@ package final class Log {
     /// The number of changes to the folder, and the number of those that are durable.
     var directoryChanges: (made: UInt64, durable: UInt64) = (0, 0)
     /// Segments above corruption, which are removed when the log is truncated below them.
-    var setAside: [SegmentName]
+    var quarantinedSegments: [SegmentName]
     /// Why the log rejects writes; `nil` while it accepts them.
-    var refusal: LogError?
+    var unavailableReason: LogError?
     /// A log start offset whose checkpoint is pending or has failed; not yet in effect.
-    var startBeingNoted: Offset?
+    var pendingLogStart: Offset?
     /// The last checkpointed end of compaction.
     var compactedTo: Offset?
     /// The most recently read sealed segments, which keep their indexes in memory.
     var recentlyRead: [Segment] = []
-    var readPlaces = ReadPlaces()
+    var readLocations = ReadLocationCache()
 
     private init(
         recovered recovery: LogRecovery, health: StorageHealth,
@@ -95,18 +93,18 @@ package final class Log {
         logEndOffset = recovery.logEndOffset
         durableOffset = recovery.logEndOffset
         lastBatchEpoch = recovery.lastBatchEpoch
-        setAside = recovery.setAside
+        quarantinedSegments = recovery.quarantinedSegments
         generation = recovery.checkpoint.generation
         compactedTo = recovery.checkpoint.compactedTo
-        if case .damaged(let offset, _) = recovery.report.outcome {
-            refusal = .damaged(at: offset)
+        if case .corrupt(let offset, _) = recovery.report.outcome {
+            unavailableReason = .corrupt(at: offset)
         }
         let latest = recovery.epochs.latest
-        let isInFile = recovery.storedEpochs?.latest == latest && !recovery.hasDamageMarker
+        let isInFile = recovery.storedEpochs?.latest == latest && !recovery.hasCorruptionMarker
         unconfirmedEpoch = recovery.loneLastEpoch == latest && !isInFile ? latest : nil
         guard recovery.report.rebuiltEpochs else { return }
         epochsVersion += 1
-        epochFileIsRightBelow = recovery.storedEpochs?.firstMissing(of: recovery.epochs) ?? -1
+        epochFileValidEnd = recovery.storedEpochs?.firstMissing(of: recovery.epochs) ?? -1
     }
 
     /// Opens the log in a folder, creating and recovering it as needed.
@@ -169,18 +167,18 @@ package final class Log {
                 try recovery.run()
             }
         } catch {
-            throw health.noting(error)
+            throw health.escalate(error)
         }
         let log = Log(recovered: recovery, health: health, store: store)
         // Persist an unconfirmed epoch, so that it is validated only at this start.
-        if log.unconfirmedEpoch != nil { log.askedEpochsVersion = log.epochsVersion }
+        if log.unconfirmedEpoch != nil { log.requestedEpochsVersion = log.epochsVersion }
         // The recovered records are served from now on, so they and their leader epochs must be durable.
         if log.needsEpochFile || (!log.files.isDurable && log.byteCount > 0) { try log.flush() }
         // Clear it before any append, or a later start would treat records below the checkpointed start as deleted.
-        if recovery.isLogStartUntrue { try store?.setLogStart(log.folder, to: nil) }
+        if recovery.isLogStartInvalid { try store?.setLogStart(log.folder, to: nil) }
         if let compactedTo = log.compactedTo, compactedTo > log.logEndOffset {
             log.compactedTo = nil
-            _ = try store?.noteCompacted(log.folder, to: nil, generation: log.generation)
+            _ = try store?.setCompacted(log.folder, to: nil, generation: log.generation)
         }
         var report = recovery.report
         if let abandoned, !abandoned.keepsUnsynced, case .recovered(let torn) = report.outcome {
@@ -216,7 +214,7 @@ package final class Log {
     }
 
     func checkWritable() throws(LogError) {
-        if let refusal { throw refusal }
+        if let unavailableReason { throw unavailableReason }
         try health.check()
     }
 
@@ -225,7 +223,7 @@ package final class Log {
     /// The whole log directory fails with it, so that other replicas take over every partition on the disk.
     func goOffline(_ error: LogError) -> LogError {
         let reason = if case .offline(let reason) = error { reason } else { "\(error)" }
-        if refusal != .closed { refusal = .offline(reason) }
+        if unavailableReason != .closed { unavailableReason = .offline(reason) }
         health.fail(reason)
         return .offline(reason)
     }
@@ -236,7 +234,7 @@ package final class Log {
     }
 
     /// Marks `segment` as recently read, and releases the least recently read one.
-    func noteRead(_ segment: Segment) {
+    func markRecentlyRead(_ segment: Segment) {
         guard segment !== active else { return }
         if let index = recentlyRead.firstIndex(where: { $0 === segment }) {
             recentlyRead.remove(at: index)
@@ -265,8 +263,8 @@ package final class Log {
 
     /// Records that the epochs changed at and above `offset`; -1 invalidates the whole epoch file.
     func epochsChanged(from offset: Offset) {
-        epochFileIsRightBelow =
-            isEpochFileCurrent ? offset : min(epochFileIsRightBelow, offset)
+        epochFileValidEnd =
+            isEpochFileCurrent ? offset : min(epochFileValidEnd, offset)
         epochsVersion += 1
     }
 
@@ -279,22 +277,22 @@ package final class Log {
     /// written.
     var needsEpochFile: Bool {
         guard !isEpochFileCurrent else { return false }
-        return epochFileIsRightBelow < active.baseOffset || files.writtenEpochs < askedEpochsVersion
+        return epochFileValidEnd < active.baseOffset || files.writtenEpochs < requestedEpochsVersion
             || !(hadEpochFile || files.writtenEpochs > 0)
     }
 
     /// Requests an epoch file write with the next flush, and returns true, if the file holds back the recovery point.
     ///
     /// Above that point recovery takes corruption for a torn write, and a corrupt epoch for a valid one (S4).
-    package func askForEpochFile() -> Bool {
+    package func requestEpochFile() -> Bool {
         guard recoveryPoint < durableOffset else { return false }
-        askedEpochsVersion = epochsVersion
+        requestedEpochsVersion = epochsVersion
         return true
     }
 
     /// The offset below which all records are durable and the epoch file is correct.
     var recoveryPoint: Offset {
-        isEpochFileCurrent ? durableOffset : max(0, min(durableOffset, epochFileIsRightBelow))
+        isEpochFileCurrent ? durableOffset : max(0, min(durableOffset, epochFileValidEnd))
     }
 
     /// Returns the largest epoch in this log not above `epoch`, and its end offset (KIP-101, KIP-279).
@@ -315,20 +313,20 @@ package final class Log {
     ///
     /// - Parameter clean: whether to flush first, so that the next start can skip recovery.
     package func close(clean: Bool) throws(LogError) {
-        guard refusal != .closed else { return }
+        guard unavailableReason != .closed else { return }
         defer {
-            refusal = .closed
+            unavailableReason = .closed
             recent.removeAll()
         }
         guard clean else { return files.cancelSwaps() }
-        if let refusal {
+        if let unavailableReason {
             // Corruption has its own marker; any other failure needs recovery at the next opening.
-            guard case .damaged = refusal else { throw refusal }
+            guard case .corrupt = unavailableReason else { throw unavailableReason }
         }
         try flush()
         try health.watch { () throws(FileError) in try files.resolveSwap() }
         // Preallocated space that survives a failure or power loss is not corruption.
-        if active.hasReserve { try? active.giveBackReserve() }
+        if active.hasReserve { try? active.trim() }
         active.writeIndex()
         closeProducers()
     }
@@ -346,7 +344,7 @@ package final class Log {
     ///
     /// A power loss may undo the rename until the parent directory is synced.
     package func markDeleted() throws(LogError) -> String {
-        refusal = .closed
+        unavailableReason = .closed
         recent.removeAll()
         files.cancelSwaps()
         let name = RenamedFolder.deleted.name(for: folder)

@@ -15,7 +15,7 @@ package struct LogConfig: Sendable, Hashable {
     /// The segment size from which zeros are written ahead of appends; `nil` disables that.
     ///
     /// Useful only if every append is synced: a sync is faster when the file size is unchanged.
-    package var fillsAheadFrom: Int?
+    package var zeroFillThreshold: Int?
     /// Whether to track idempotent producers.
     package var tracksProducers = true
 

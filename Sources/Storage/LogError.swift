@@ -14,7 +14,7 @@ package enum LogError: Error, Hashable, Sendable {
     /// The log ends early or has a gap.
     case missingRecords(from: Offset, to: Offset)
     /// The log is corrupt, and rejects appends until it is truncated.
-    case damaged(at: Offset)
+    case corrupt(at: Offset)
     /// The batches to append are invalid.
     case refused(RecordError)
     /// The batches to append conflict with producer state.
@@ -22,7 +22,7 @@ package enum LogError: Error, Hashable, Sendable {
     /// The batches to append do not start at the log end offset.
     case notContiguous(expected: Offset, found: Offset)
     /// A batch to append has an older epoch than the log's last.
-    case epochFell(from: LeaderEpoch, to: LeaderEpoch)
+    case epochDecreased(from: LeaderEpoch, to: LeaderEpoch)
     /// A batch to append has a newer epoch than its sender's.
     case epochTooNew(LeaderEpoch, limit: LeaderEpoch)
     /// The directory is locked, by this process or another.
@@ -34,7 +34,7 @@ package enum LogError: Error, Hashable, Sendable {
 
 extension LogError {
     /// Whether the log's data is corrupt or missing.
-    package var isOfBytes: Bool {
+    package var isCorruption: Bool {
         switch self {
         case .corruptBatch, .missingRecords: true
         default: false
@@ -52,9 +52,9 @@ extension LogError {
         case .offsetOutOfRange: .offsetOutOfRange
         case .refused(let error): error.code
         case .producer(let error): error.code
-        case .epochFell, .epochTooNew: .fencedLeaderEpoch
+        case .epochDecreased, .epochTooNew: .fencedLeaderEpoch
         case .notContiguous: .invalidRecord
-        case .io, .offline, .corruptBatch, .missingRecords, .damaged, .inUse, .unexpectedFile,
+        case .io, .offline, .corruptBatch, .missingRecords, .corrupt, .inUse, .unexpectedFile,
             .closed:
             .kafkaStorageError
         }
@@ -75,7 +75,7 @@ extension LogError: CustomStringConvertible {
             "\(segment) is corrupt at byte \(position): \(error)"
         case .missingRecords(let from, let to):
             "the records from offset \(from) up to \(to) are missing"
-        case .damaged(let offset):
+        case .corrupt(let offset):
             "the log is corrupt at offset \(offset); it must be fetched again from a replica"
         case .refused(let error):
             "\(error)"
@@ -83,7 +83,7 @@ extension LogError: CustomStringConvertible {
             "\(error)"
         case .notContiguous(let expected, let found):
             "batches start at offset \(found), but the log ends at \(expected)"
-        case .epochFell(let old, let new):
+        case .epochDecreased(let old, let new):
             "a batch of leader epoch \(new) can't follow a batch of epoch \(old)"
         case .epochTooNew(let epoch, let limit):
             "a batch of leader epoch \(epoch) came from the leader of epoch \(limit)"

@@ -24,7 +24,7 @@ package final class LogFlusher: @unchecked Sendable {
     }
 
     /// The volume sync in progress; there is at most one.
-    private struct Together {
+    private struct VolumeSync {
         /// The logs it covers, minus those that other threads have taken.
         var logs: [(folder: ObjectIdentifier, waiting: Waiting)]
         /// The deadline after which other threads take logs from it.
@@ -42,7 +42,7 @@ package final class LogFlusher: @unchecked Sendable {
         var waiting: [ObjectIdentifier: Waiting] = [:]
         /// The logs that a thread is syncing now.
         var busy: Set<ObjectIdentifier> = []
-        var together: Together?
+        var volumeSync: VolumeSync?
         var costs: FlushCosts
         /// The number of idle threads, and of those that wait for a volume sync's deadline.
         var sleepers = 0
@@ -56,15 +56,15 @@ package final class LogFlusher: @unchecked Sendable {
     /// Cumulative sync counts.
     package struct Counts: Sendable {
         /// Per-log syncs.
-        package var alone = 0
+        package var logSyncs = 0
         /// Volume syncs, and the logs they covered.
-        package var together = 0
-        package var logsTogether = 0
+        package var volumeSyncs = 0
+        package var volumeSyncedLogs = 0
     }
 
     private enum Step {
         case one(ObjectIdentifier, Waiting)
-        case together([Waiting])
+        case volumeSync([Waiting])
         case sleep(until: MonotonicTime?)
     }
 
@@ -115,7 +115,7 @@ package final class LogFlusher: @unchecked Sendable {
             if !state.busy.contains(folder) {
                 queue(folder)
                 // During a volume sync, the log waits for the next round.
-                if state.together.map({ SystemClock.now >= $0.limit }) ?? true { wakeSoon() }
+                if state.volumeSync.map({ SystemClock.now >= $0.limit }) ?? true { wakeSoon() }
             }
         }
     }
@@ -152,7 +152,7 @@ package final class LogFlusher: @unchecked Sendable {
         loop: while true {
             switch nextStep() {
             case .one(let folder, let waiting): flush(folder, waiting)
-            case .together(let all): flush(all)
+            case .volumeSync(let all): flush(all)
             case .sleep(let limit):
                 if state.isStopping, state.busy.isEmpty { break loop }
                 state.sleepers += 1
@@ -171,20 +171,22 @@ package final class LogFlusher: @unchecked Sendable {
     }
 
     private func nextStep() -> Step {
-        if let together = state.together {
+        if let volumeSync = state.volumeSync {
             // Logs that arrive during a volume sync wait for the next one, unless this one exceeds its deadline.
-            guard SystemClock.now >= together.limit else { return .sleep(until: together.limit) }
-            guard let next = takeNext() ?? state.together?.logs.popLast() else {
+            guard SystemClock.now >= volumeSync.limit else {
+                return .sleep(until: volumeSync.limit)
+            }
+            guard let next = takeNext() ?? state.volumeSync?.logs.popLast() else {
                 return .sleep(until: nil)
             }
-            if hasNext || state.together?.logs.isEmpty == false { wakeSoon() }
+            if hasNext || state.volumeSync?.logs.isEmpty == false { wakeSoon() }
             return .one(next.folder, next.waiting)
         }
         let count = state.order.count
         // Volume syncs exclude large flushes, which must not starve.
         if volume != nil, count > 1, state.largeCount > 0 || state.largeOrder.isEmpty,
-            state.costs.prefersTogether(
-                count, besideMuch: state.largeCount > 0,
+            state.costs.prefersVolumeSync(
+                count, duringBulkWrites: state.largeCount > 0,
                 at: SystemClock.now)
         {
             return takeAll()
@@ -221,13 +223,13 @@ package final class LogFlusher: @unchecked Sendable {
     }
 
     private func takeAll() -> Step {
-        var together = Together(logs: [], limit: .zero)
-        while let next = state.order.popFirst().flatMap(take) { together.logs.append(next) }
-        together.limit = SystemClock.now + state.costs.limit(together.logs.count)
-        state.together = together
+        var volumeSync = VolumeSync(logs: [], limit: .zero)
+        while let next = state.order.popFirst().flatMap(take) { volumeSync.logs.append(next) }
+        volumeSync.limit = SystemClock.now + state.costs.limit(volumeSync.logs.count)
+        state.volumeSync = volumeSync
         // One thread must watch the deadline.
         if state.watchers == 0 { wakeSoon() }
-        return .together(together.logs.map(\.waiting))
+        return .volumeSync(volumeSync.logs.map(\.waiting))
     }
 
     /// Syncs one log; the lock is held before and after.
@@ -238,8 +240,8 @@ package final class LogFlusher: @unchecked Sendable {
         let time = SystemClock.now - start
         for completion in waiting.completions { completion(result) }
         condition.lock()
-        if !waiting.ticket.isEmpty { state.costs.noteAlone(time) }
-        state.counts.alone += 1
+        if !waiting.ticket.isEmpty { state.costs.recordLogSync(time) }
+        state.counts.logSyncs += 1
         if waiting.isLarge { state.largeCount -= 1 }
         release(folder)
         // Stopping threads wait until no log is being synced.
@@ -256,11 +258,11 @@ package final class LogFlusher: @unchecked Sendable {
         }
         let end = SystemClock.now
         condition.lock()
-        state.costs.noteTogether(all.count, end - start, at: end)
-        state.counts.together += 1
-        state.counts.logsTogether += all.count
-        let left = state.together?.logs ?? []
-        state.together = nil
+        state.costs.recordVolumeSync(all.count, end - start, at: end)
+        state.counts.volumeSyncs += 1
+        state.counts.volumeSyncedLogs += all.count
+        let left = state.volumeSync?.logs ?? []
+        state.volumeSync = nil
         condition.unlock()
         for (_, waiting) in left {
             for completion in waiting.completions { completion(result) }

@@ -4,8 +4,8 @@ import NIOCore
 import Records
 
 /// A search in a log's segments, independent of the thread and the way in which they are read.
-protocol LogSearch<Answer>: Sendable {
-    associatedtype Answer: Sendable
+protocol LogSearch<Output>: Sendable {
+    associatedtype Output: Sendable
 
     /// The number of segments that one `ColdRead` covers.
     var segmentsAtOnce: Int { get }
@@ -13,7 +13,7 @@ protocol LogSearch<Answer>: Sendable {
     var failure: LogError? { get }
 
     /// Restarts the search on the log's current state.
-    func begin(in log: Log) throws(LogError) -> LogRead<Answer>
+    func restart(in log: Log) throws(LogError) -> LogRead<Output>
     /// Whether the log still has the searched offsets.
     func isWithin(_ log: Log) -> Bool
     /// Returns the index after the last segment to search, when starting at `first`.
@@ -21,18 +21,18 @@ protocol LogSearch<Answer>: Sendable {
     /// Returns false if in-memory state rules the segment out.
     func mayBeIn(_ segment: Segment) -> Bool
     /// Returns the start location if it is known without the index.
-    func knownStart(in segment: Segment, of log: Log) -> BatchPlace?
+    func knownStart(in segment: Segment, of log: Log) -> BatchLocation?
     /// Returns the start location according to the index.
-    func start(in index: SegmentIndex) -> BatchPlace
+    func start(in index: SegmentIndex) -> BatchLocation
     /// Searches one segment; returns `nil` to continue with the next.
-    func look(in segment: SegmentReader) throws(LogError) -> Answer?
+    func scan(in segment: SegmentReader) throws(LogError) -> Output?
     /// Lets the search cache its result in the log.
-    func note(_ answer: Answer, in log: Log)
+    func cacheResult(_ output: Output, in log: Log)
 }
 
 extension LogSearch {
-    func knownStart(in segment: Segment, of log: Log) -> BatchPlace? { nil }
-    func note(_ answer: Answer, in log: Log) {}
+    func knownStart(in segment: Segment, of log: Log) -> BatchLocation? { nil }
+    func cacheResult(_ output: Output, in log: Log) {}
 }
 
 /// A search's view of one segment: the original on the log's thread, a copy on any other.
@@ -40,27 +40,27 @@ struct SegmentReader {
     private let segment: Segment
     /// Whether reads may block; otherwise uncached data fails with `FileError.wouldWait`.
     let waits: Bool
-    private let knownStart: BatchPlace?
+    private let knownStart: BatchLocation?
 
     /// A larger copy would block the log's thread for too long.
     private static let maxBytesAtOnce = 4 << 20
 
-    init(_ segment: Segment, waits: Bool, start: BatchPlace? = nil) {
+    init(_ segment: Segment, waits: Bool, start: BatchLocation? = nil) {
         self.segment = segment
         self.waits = waits
         knownStart = start
     }
 
     /// Returns a reader of the same segment that starts at `location`.
-    func starting(at place: BatchPlace) -> SegmentReader {
-        SegmentReader(segment, waits: waits, start: place)
+    func starting(at location: BatchLocation) -> SegmentReader {
+        SegmentReader(segment, waits: waits, start: location)
     }
 
     var identity: Segment.Identity { segment.identity }
     var path: String { segment.path }
     var size: Int { segment.size }
 
-    func start(of search: some LogSearch) throws(LogError) -> BatchPlace {
+    func start(of search: some LogSearch) throws(LogError) -> BatchLocation {
         if let knownStart { return knownStart }
         return search.start(in: try index())
     }
@@ -92,9 +92,10 @@ struct SegmentReader {
     }
 
     /// Returns a scanner from `location` that checks only headers.
-    func scanner(from place: BatchPlace, epochs: EpochCache) throws(LogError) -> BatchScanner {
+    func scanner(from location: BatchLocation, epochs: EpochCache) throws(LogError) -> BatchScanner
+    {
         BatchScanner(
-            try file(), from: place, to: size, epochs: epochs, checksCRC: false, window: 1 << 16,
+            try file(), from: location, to: size, epochs: epochs, checksCRC: false, window: 1 << 16,
             waits: waits)
     }
 
@@ -155,7 +156,7 @@ struct TimeSearch: LogSearch {
 
     var failure: LogError? { nil }
 
-    func begin(in log: Log) throws(LogError) -> LogRead<TimedOffset> {
+    func restart(in log: Log) throws(LogError) -> LogRead<TimedOffset> {
         try log.findCached(
             timestamp: timestamp, from: offsets.lowerBound, below: offsets.upperBound)
     }
@@ -170,17 +171,17 @@ struct TimeSearch: LogSearch {
         segment.maxTimestamp.map { $0 >= timestamp } ?? true
     }
 
-    func start(in index: SegmentIndex) -> BatchPlace {
-        index.place(for: max(index.offset(before: timestamp), offsets.lowerBound))
+    func start(in index: SegmentIndex) -> BatchLocation {
+        index.location(for: max(index.offset(before: timestamp), offsets.lowerBound))
     }
 
-    func look(in segment: SegmentReader) throws(LogError) -> TimedOffset? {
+    func scan(in segment: SegmentReader) throws(LogError) -> TimedOffset? {
         guard try segment.maxTimestamp() >= timestamp else { return nil }
         var scanner = try segment.scanner(from: try segment.start(of: self), epochs: epochs)
         while true {
             switch try io({ () throws(FileError) in try scanner.next() }) {
             case .end: return nil
-            case .flaw(let error, let position):
+            case .invalid(let error, let position):
                 throw .corruptBatch(segment: segment.path, position: position, error)
             case .batch(let header, let position):
                 // No later segment has any below the end either.

@@ -33,14 +33,14 @@ package final class CallMeter: @unchecked Sendable {
     }
 
     /// Records a completed request; like all updates, only on the meter's event loop.
-    package func ended(_ method: Int, nanoseconds: Int64) {
+    package func recordCompletion(_ method: Int, nanoseconds: Int64) {
         let first = method * Self.cellsPerMethod
         add(1, to: first + DurationHistogram.prometheus.bucket(of: nanoseconds))
         add(Int(max(0, nanoseconds)), to: first + Self.bucketCount)
     }
 
     /// Counts a failed request under the name of its error.
-    package func failed(_ method: Int, _ error: String) {
+    package func recordError(_ method: Int, _ error: String) {
         errors.withLock { $0[method, default: [:]][error, default: 0] += 1 }
     }
 

@@ -14,7 +14,7 @@ package struct MetricSamples: Sendable {
     }
 
     private var families: [Family] = []
-    private var places: [String: Int] = [:]
+    private var familyIndexes: [String: Int] = [:]
 
     package init() {}
 
@@ -48,12 +48,12 @@ package struct MetricSamples: Sendable {
     private mutating func addLine(
         _ metric: Metric, _ suffix: String, _ labels: Labels, _ value: String
     ) {
-        let place = places[metric.name] ?? families.count
-        if place == families.count {
-            places[metric.name] = place
+        let index = familyIndexes[metric.name] ?? families.count
+        if index == families.count {
+            familyIndexes[metric.name] = index
             families.append(Family(metric: metric))
         }
-        families[place].lines += "\(metric.name)\(suffix)\(Self.text(of: labels)) \(value)\n"
+        families[index].lines += "\(metric.name)\(suffix)\(Self.text(of: labels)) \(value)\n"
     }
 
     private static func text(of labels: Labels) -> String {

@@ -80,16 +80,16 @@ package final class MetricsRegistry: MetricsFactory {
             .sorted { $0.name < $1.name }
         let series = Series(name: name, labels: labels.flatMap { [$0.name, $0.value] })
         return state.withLock { state in
-            if let made = state.entries[series]?.instrument as? Made { return made }
-            let made = make()
+            if let created = state.entries[series]?.instrument as? Made { return created }
+            let created = make()
             // A name has only one kind. The first wins, and a conflicting instrument is not exported.
             let isOfOtherKind = state.entries.contains {
-                $0.key.name == name && $0.value.instrument.kind != made.kind
+                $0.key.name == name && $0.value.instrument.kind != created.kind
             }
             if !isOfOtherKind {
-                state.entries[series] = Entry(labels: labels, instrument: made)
+                state.entries[series] = Entry(labels: labels, instrument: created)
             }
-            return made
+            return created
         }
     }
 

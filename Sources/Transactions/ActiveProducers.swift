@@ -42,7 +42,7 @@ package struct ActiveProducers: Sendable {
             else: .notEnoughReplicas)
     }
 
-    package mutating func wrote(_ id: Int64, as principal: Principal, now: MonotonicTime) {
+    package mutating func recordWrite(_ id: Int64, as principal: Principal, now: MonotonicTime) {
         if let index = entries.index(forKey: id) {
             entries.values[index].lastWrite = now
         } else {

@@ -25,7 +25,7 @@ extension Transaction {
         var wire = WireTransactionValue()
         wire.producer = producer.wire
         wire.timeoutMs = Int32(clamping: timeout.milliseconds)
-        wire.number = number
+        wire.transactionNumber = number
         wire.startedAt = startedAt
         wire.changedAt = changedAt
         switch phase {
@@ -49,19 +49,20 @@ extension Transaction {
         }
         if let previous {
             wire.previous = previous.producer.wire
-            wire.previousEnd = previous.end.rawValue
-            wire.isRenewed = previous.isRenewed
+            wire.previousOutcome = previous.end.rawValue
+            wire.isReinitialized = previous.isReinitialized
         }
         return wire
     }
 
     private init(_ wire: WireTransactionValue) throws(Failure) {
-        guard wire.timeoutMs > 0, (0..<Int64.max / 2).contains(wire.number), wire.startedAt >= 0,
+        guard wire.timeoutMs > 0, (0..<Int64.max / 2).contains(wire.transactionNumber),
+            wire.startedAt >= 0,
             wire.changedAt >= 0
-        else { throw .senseless }
+        else { throw .malformed }
         self.init(
             producer: try ProducerEpoch(wire.producer), timeout: .milliseconds(wire.timeoutMs))
-        number = wire.number
+        number = wire.transactionNumber
         startedAt = wire.startedAt
         changedAt = wire.changedAt
         switch wire.phase {
@@ -69,17 +70,18 @@ extension Transaction {
         case 1: phase = .open
         case 2: phase = .ending(try Decision(wire.decision))
         case 3: phase = .ended(try Decision(wire.decision))
-        default: throw .senseless
+        default: throw .malformed
         }
         participants = Set(wire.groups.map(Participant.group))
         for topic in wire.topics {
-            guard let id = TopicID(bytes: topic.topicID) else { throw .senseless }
+            guard let id = TopicID(bytes: topic.topicID) else { throw .malformed }
             participants.formUnion(
                 topic.partitions.map { .partition(TopicPartition(topic: id, partition: $0)) })
         }
-        if let end = EpochEnd(rawValue: wire.previousEnd) {
+        if let end = EpochOutcome(rawValue: wire.previousOutcome) {
             previous = Previous(
-                producer: try ProducerEpoch(wire.previous), end: end, isRenewed: wire.isRenewed)
+                producer: try ProducerEpoch(wire.previous), end: end,
+                isReinitialized: wire.isReinitialized)
         }
     }
 }
@@ -105,12 +107,12 @@ extension ProducerEpoch {
 
 extension Decision {
     package var wire: WireStoredDecision {
-        .with { ($0.commits, $0.producer, $0.keepsEpoch) = (commits, producer.wire, keepsEpoch) }
+        .with { ($0.isCommit, $0.producer, $0.keepsEpoch) = (commits, producer.wire, keepsEpoch) }
     }
 
     package init(_ wire: WireStoredDecision) throws(Failure) {
         self.init(
-            commits: wire.commits, producer: try ProducerEpoch(wire.producer),
+            commits: wire.isCommit, producer: try ProducerEpoch(wire.producer),
             keepsEpoch: wire.keepsEpoch)
     }
 }
@@ -136,7 +138,7 @@ extension Participant {
 }
 
 extension Failure {
-    fileprivate static var senseless: Failure {
+    fileprivate static var malformed: Failure {
         Failure(.corruptMessage, "a transaction record is malformed")
     }
 }

@@ -14,20 +14,20 @@ package struct Transaction: Equatable, Sendable {
     }
 
     /// Why a producer's epoch ended, other than by fencing.
-    enum EpochEnd: Int32, Sendable {
+    enum EpochOutcome: Int32, Sendable {
         case committed = 1
         case aborted
         /// The transaction timed out, an operator aborted it, or its producer is reinitializing.
-        case abortedForIt
+        case abortedByCoordinator
         /// The producer reinitialized without a transaction in that epoch.
         case unused
     }
 
     struct Previous: Equatable, Sendable {
         var producer: ProducerEpoch
-        var end: EpochEnd
+        var end: EpochOutcome
         /// Whether the producer has reinitialized since.
-        var isRenewed = false
+        var isReinitialized = false
     }
 
     package internal(set) var producer: ProducerEpoch
@@ -81,7 +81,7 @@ package struct Transaction: Equatable, Sendable {
         if let previous, previous.producer == caller {
             throw Failure(
                 .invalidProducerEpoch,
-                previous.end == .abortedForIt
+                previous.end == .abortedByCoordinator
                     ? "the transaction of '\(id)' was aborted, because it was open for longer than"
                         + " \(timeout.milliseconds) ms or by an operator; initialize again"
                     : "epoch \(caller.epoch) of '\(id)' has ended; use the epoch from the last response"

@@ -9,15 +9,15 @@ package import Essentials
 /// A request for the next transaction is parked while the previous one is ending, which takes milliseconds. Kafka makes
 /// the client retry instead.
 package struct TransactionCoordinator: Sendable {
-    private enum Due: Hashable, Sendable {
+    private enum Deadline: Hashable, Sendable {
         /// An open transaction times out, or an idle id expires.
         case timeout(String)
-        case patience(String)
+        case parkedRequests(String)
     }
 
-    private struct Waiting: Sendable {
+    private struct ParkedRequest: Sendable {
         var request: TransactionRequest
-        var call: CallNumber
+        var call: PendingRequestID
         var caller: Principal?
     }
 
@@ -26,17 +26,17 @@ package struct TransactionCoordinator: Sendable {
     private var accounts: StateAccounts
     /// Participants are charged separately from ids, so that idle ids never block a transaction.
     private var participantAccounts: StateAccounts
-    private var waiting: [String: [Waiting]] = [:]
+    private var parked: [String: [ParkedRequest]] = [:]
     /// When each principal's ids were last scanned for idle ones, if within `evictionInterval`.
     private var lastEvictions: [Principal: MonotonicTime] = [:]
-    private var deadlines = Deadlines<Due>()
+    private var deadlines = Deadlines<Deadline>()
     private var output = TransactionOutput()
-    private var time = Moment(now: .zero, wallClock: 0)
+    private var time = CoordinatorTime(now: .zero, wallClock: 0)
 
     /// The maximum number of partitions and groups per transaction, which are stored in one record.
     static let maxParticipants = 50_000
     /// How long requests stay parked behind an ending transaction.
-    static let patience = Duration.seconds(5)
+    static let parkTimeout = Duration.seconds(5)
     /// How long an id must be idle to be evicted early: far longer than a client retries a commit.
     private static let minIdleTime = Duration.seconds(86_400)
     private static let evictionInterval = Duration.seconds(60)
@@ -74,10 +74,10 @@ package struct TransactionCoordinator: Sendable {
     }
 
     /// Restarts the timers and resends the markers of decided transactions, so all participants get the outcome (T7).
-    package mutating func loaded(at time: Moment) -> TransactionOutput {
+    package mutating func finishLoading(at time: CoordinatorTime) -> TransactionOutput {
         step(at: time) { coordinator in
             for (id, transaction) in coordinator.transactions.sorted(by: { $0.key < $1.key }) {
-                coordinator.proceed(with: transaction, of: id)
+                coordinator.enterPhase(with: transaction, of: id)
             }
         }
     }
@@ -87,14 +87,16 @@ package struct TransactionCoordinator: Sendable {
     /// - Parameter caller: the principal charged for growth; defaults to the owner of the id.
     package mutating func perform(
         _ request: TransactionRequest, for id: String, by caller: Principal? = nil,
-        _ call: CallNumber, at time: Moment
+        _ call: PendingRequestID, at time: CoordinatorTime
     ) -> TransactionOutput {
-        step(at: time) { $0.serve(Waiting(request: request, call: call, caller: caller), for: id) }
+        step(at: time) {
+            $0.serve(ParkedRequest(request: request, call: call, caller: caller), for: id)
+        }
     }
 
     /// Completes transaction `number` once all participants have its marker.
     package mutating func markersWritten(
-        of id: String, number: Int64, at time: Moment
+        of id: String, number: Int64, at time: CoordinatorTime
     ) -> TransactionOutput {
         step(at: time) { coordinator in
             guard var transaction = coordinator.transactions[id], transaction.number == number,
@@ -103,8 +105,8 @@ package struct TransactionCoordinator: Sendable {
             transaction.phase = .ended(decision)
             transaction.participants = []
             coordinator.store(transaction, of: id)
-            coordinator.deadlines.cancel(.patience(id))
-            for next in coordinator.waiting.removeValue(forKey: id) ?? [] {
+            coordinator.deadlines.cancel(.parkedRequests(id))
+            for next in coordinator.parked.removeValue(forKey: id) ?? [] {
                 coordinator.serve(next, for: id)
             }
         }
@@ -113,38 +115,42 @@ package struct TransactionCoordinator: Sendable {
     /// When `tick` is due; `nil` without deadlines.
     package var nextDeadline: MonotonicTime? { deadlines.next }
 
-    package mutating func tick(at time: Moment) -> TransactionOutput {
+    package mutating func tick(at time: CoordinatorTime) -> TransactionOutput {
         step(at: time) { coordinator in
             while let due = coordinator.deadlines.removeFirst(until: time.now) {
                 switch due {
                 case .timeout(let id): coordinator.timedOut(id)
-                case .patience(let id): coordinator.dismissWaiting(for: id)
+                case .parkedRequests(let id): coordinator.failParkedRequests(for: id)
                 }
             }
         }
     }
 
-    private mutating func step(at time: Moment, _ body: (inout Self) -> Void) -> TransactionOutput {
+    private mutating func step(at time: CoordinatorTime, _ body: (inout Self) -> Void)
+        -> TransactionOutput
+    {
         self.time = time
         body(&self)
-        deadlines.settle()
+        deadlines.normalize()
         defer { output = TransactionOutput() }
         return output
     }
 
     // MARK: Requests
 
-    private mutating func serve(_ next: Waiting, for id: String) {
+    private mutating func serve(_ next: ParkedRequest, for id: String) {
         do throws(Failure) {
             try checkTransactionalID(id)
             if let done = try decide(next.request, for: id, by: next.caller) {
-                let answer = TransactionAnswer(producer: done.producer, number: done.number)
-                return output.answers.append((next.call, .success(answer)))
+                let response = TransactionResponse(producer: done.producer, number: done.number)
+                return output.responses.append((next.call, .success(response)))
             }
-            if waiting[id] == nil { deadlines.set(.patience(id), to: time.now + Self.patience) }
-            waiting[id, default: []].append(next)
+            if parked[id] == nil {
+                deadlines.set(.parkedRequests(id), to: time.now + Self.parkTimeout)
+            }
+            parked[id, default: []].append(next)
         } catch {
-            output.answers.append((next.call, .failure(error)))
+            output.responses.append((next.call, .failure(error)))
         }
     }
 
@@ -204,7 +210,9 @@ package struct TransactionCoordinator: Sendable {
             evictIdleIDs(of: caller?.asOwner ?? .anonymous)
             try accounts.admit(Self.footprint(ofID: id), to: id, by: caller, else: .policyViolation)
             var first = Transaction(producer: spare, timeout: timeout)
-            first.previous = resuming.map { .init(producer: $0, end: .unused, isRenewed: true) }
+            first.previous = resuming.map {
+                .init(producer: $0, end: .unused, isReinitialized: true)
+            }
             return store(first, of: id)
         }
         if let resuming, resuming != transaction.producer {
@@ -212,7 +220,7 @@ package struct TransactionCoordinator: Sendable {
                 throw .fenced(id)
             }
             // A retry after a lost response.
-            if previous.isRenewed { return transaction }
+            if previous.isReinitialized { return transaction }
             // T8: the next transaction was opened with the next epoch, so this request is stale and must not end it.
             guard transaction.phase != .open else { throw .fenced(id) }
         }
@@ -225,11 +233,11 @@ package struct TransactionCoordinator: Sendable {
             return nil
         case .empty, .ended:
             transaction.producer =
-                transaction.producer.isExhausted ? spare : transaction.producer.raised
+                transaction.producer.isExhausted ? spare : transaction.producer.bumped
             // T14: keep the outcome, because a commit whose response was lost may still be retried after this.
             let end = transaction.previous.flatMap { $0.producer == resuming ? $0.end : nil }
             transaction.previous = resuming.map {
-                .init(producer: $0, end: end ?? .unused, isRenewed: true)
+                .init(producer: $0, end: end ?? .unused, isReinitialized: true)
             }
             transaction.timeout = timeout
             transaction.phase = .empty
@@ -272,16 +280,18 @@ package struct TransactionCoordinator: Sendable {
     private mutating func end(
         _ id: String, commits: Bool, by producer: ProducerEpoch, spareID: Int64?
     ) throws(Failure) -> Transaction? {
-        let end: Transaction.EpochEnd = commits ? .committed : .aborted
+        let end: Transaction.EpochOutcome = commits ? .committed : .aborted
         if let known = transactions[id], let previous = known.previous,
             previous.producer == producer
         {
             // T8: a retry after a lost response must not end the next transaction, which may be open.
             if previous.end == end { return known }
             // As in Kafka, a producer whose transaction the coordinator aborted continues in the markers' epoch.
-            if !commits, previous.end == .abortedForIt, !producer.isExhausted { return known }
+            if !commits, previous.end == .abortedByCoordinator, !producer.isExhausted {
+                return known
+            }
             if previous.end == .committed || previous.end == .aborted {
-                throw Self.endedOtherwise(id, commits: !commits)
+                throw Self.conflictingOutcome(id, commits: !commits)
             }
         }
         var transaction = try transaction(id, of: producer)
@@ -299,11 +309,11 @@ package struct TransactionCoordinator: Sendable {
             }
             transaction.producer = ProducerEpoch(id: spareID, epoch: 0)
         } else {
-            transaction.producer = producer.raised
+            transaction.producer = producer.bumped
         }
         transaction.previous = .init(producer: producer, end: end)
         transaction.phase = .ending(
-            Decision(commits: commits, producer: producer.raised, keepsEpoch: false))
+            Decision(commits: commits, producer: producer.bumped, keepsEpoch: false))
         return store(transaction, of: id)
     }
 
@@ -316,7 +326,7 @@ package struct TransactionCoordinator: Sendable {
             throw Self.notOpen(id, transaction)
         case .ending(let decision), .ended(let decision):
             guard decision.commits == commits else {
-                throw Self.endedOtherwise(id, commits: decision.commits)
+                throw Self.conflictingOutcome(id, commits: decision.commits)
             }
             return transaction
         case .open:
@@ -334,8 +344,8 @@ package struct TransactionCoordinator: Sendable {
         _ open: Transaction, of id: String, recoverableBy producer: ProducerEpoch?
     ) -> Transaction {
         var transaction = open
-        transaction.producer = open.producer.raised
-        transaction.previous = producer.map { .init(producer: $0, end: .abortedForIt) }
+        transaction.producer = open.producer.bumped
+        transaction.previous = producer.map { .init(producer: $0, end: .abortedByCoordinator) }
         transaction.phase = .ending(
             Decision(commits: false, producer: transaction.producer, keepsEpoch: false))
         return store(transaction, of: id)
@@ -348,7 +358,7 @@ package struct TransactionCoordinator: Sendable {
                 + " first write")
     }
 
-    private static func endedOtherwise(_ id: String, commits: Bool) -> Failure {
+    private static func conflictingOutcome(_ id: String, commits: Bool) -> Failure {
         Failure(
             .invalidTransactionState,
             "this transaction of '\(id)' is already \(commits ? "committed" : "aborted")")
@@ -365,7 +375,9 @@ package struct TransactionCoordinator: Sendable {
         output.records.append(
             Transaction.record(transaction, of: id).owned(by: accounts.owner(of: id)))
         // Set an open transaction's deadline only once, so that wall clock jumps do not move it.
-        if last?.phase != .open || transaction.phase != .open { proceed(with: transaction, of: id) }
+        if last?.phase != .open || transaction.phase != .open {
+            enterPhase(with: transaction, of: id)
+        }
         return transaction
     }
 
@@ -378,7 +390,7 @@ package struct TransactionCoordinator: Sendable {
     }
 
     /// Sets the deadline or emits the markers that the transaction's phase requires.
-    private mutating func proceed(with transaction: Transaction, of id: String) {
+    private mutating func enterPhase(with transaction: Transaction, of id: String) {
         func end(of duration: Duration, since start: Int64) -> MonotonicTime {
             time.now + (duration - min(duration, .milliseconds(max(0, time.wallClock - start))))
         }
@@ -421,7 +433,7 @@ package struct TransactionCoordinator: Sendable {
     ///
     /// Eviction starts early because other coordinators share the quota and may have no idle ids.
     private mutating func evictIdleIDs(of owner: Principal) {
-        guard accounts.fill(for: owner) >= 0.8 else { return }
+        guard accounts.utilization(for: owner) >= 0.8 else { return }
         lastEvictions = lastEvictions.filter { [time] in time.now - $1 < Self.evictionInterval }
         guard lastEvictions[owner] == nil else { return }
         lastEvictions[owner] = time.now
@@ -434,13 +446,13 @@ package struct TransactionCoordinator: Sendable {
         for (_, id) in idle.sorted(by: <).prefix(Self.maxEvictions) { expire(id) }
     }
 
-    private mutating func dismissWaiting(for id: String) {
+    private mutating func failParkedRequests(for id: String) {
         let failure = Failure(
             .concurrentTransactions,
             "the last transaction of '\(id)' is still ending, because one of its partitions is unavailable; try again"
         )
-        for next in waiting.removeValue(forKey: id) ?? [] {
-            output.answers.append((next.call, .failure(failure)))
+        for next in parked.removeValue(forKey: id) ?? [] {
+            output.responses.append((next.call, .failure(failure)))
         }
     }
 }

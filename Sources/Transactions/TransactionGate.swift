@@ -16,35 +16,36 @@ package struct TransactionGate: Sendable {
             self.participant = participant
         }
 
-        package var seat: Seat { Seat(producerID: producer.id, participant: participant) }
+        package var key: Key { Key(producerID: producer.id, participant: participant) }
     }
 
     /// A producer id and participant, which have at most one open transaction.
-    package struct Seat: Hashable, Sendable {
+    package struct Key: Hashable, Sendable {
         var producerID: Int64
         var participant: Participant
     }
 
-    private var open: [Seat: (entry: Entry, number: Int64)] = [:]
+    private var open: [Key: (entry: Entry, number: Int64)] = [:]
     /// For each verification in flight, the highest transaction number whose marker has arrived since it started.
-    private var asking: [Seat: Int64] = [:]
+    private var verifying: [Key: Int64] = [:]
 
     package init() {}
 
     /// Returns the number of the open transaction; `nil` if it must be verified first.
     package func number(of entry: Entry) -> Int64? {
-        open[entry.seat].flatMap { $0.entry == entry ? $0.number : nil }
+        open[entry.key].flatMap { $0.entry == entry ? $0.number : nil }
     }
 
     /// Records that a verification has started; at most one per key may be in flight.
-    package mutating func ask(for entry: Entry) { asking[entry.seat] = -1 }
+    package mutating func startVerification(for entry: Entry) { verifying[entry.key] = -1 }
 
     /// - Parameter number: `nil` if the coordinator rejected the request or did not respond.
-    package mutating func answered(for entry: Entry, number: Int64?) {
-        guard let ended = asking.removeValue(forKey: entry.seat), let number, number > ended else {
+    package mutating func completeVerification(for entry: Entry, number: Int64?) {
+        guard let ended = verifying.removeValue(forKey: entry.key), let number, number > ended
+        else {
             return
         }
-        open[entry.seat] = (entry, number)
+        open[entry.key] = (entry, number)
     }
 
     /// Handles a transaction marker.
@@ -52,10 +53,10 @@ package struct TransactionGate: Sendable {
     /// - Returns: false if the marker is stale and must not be written, because a later transaction is open.
     package mutating func end(producerID: Int64, in participant: Participant, number: Int64) -> Bool
     {
-        let seat = Seat(producerID: producerID, participant: participant)
-        if let known = open[seat], known.number > number { return false }
-        open[seat] = nil
-        asking[seat] = asking[seat].map { max($0, number) }
+        let key = Key(producerID: producerID, participant: participant)
+        if let known = open[key], known.number > number { return false }
+        open[key] = nil
+        verifying[key] = verifying[key].map { max($0, number) }
         return true
     }
 }

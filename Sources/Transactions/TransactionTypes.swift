@@ -15,7 +15,7 @@ package struct ProducerEpoch: Hashable, Sendable {
     package var isExhausted: Bool { epoch >= .max - 1 }
 
     /// The same id in the next epoch.
-    var raised: ProducerEpoch { ProducerEpoch(id: id, epoch: epoch == .max ? epoch : epoch + 1) }
+    var bumped: ProducerEpoch { ProducerEpoch(id: id, epoch: epoch == .max ? epoch : epoch + 1) }
 }
 
 /// A recipient of a transaction's markers.
@@ -61,7 +61,7 @@ package enum TransactionRequest: Equatable, Sendable {
 }
 
 /// The response to a successful request.
-package struct TransactionAnswer: Equatable, Sendable {
+package struct TransactionResponse: Equatable, Sendable {
     /// The producer id and epoch to use from now on.
     package var producer: ProducerEpoch
     /// The number of the latest transaction.
@@ -81,7 +81,8 @@ package struct Markers: Equatable, Sendable {
 /// T6: responses and markers may be sent only after `records` and all earlier records are committed.
 package struct TransactionOutput: Sendable {
     package var records: [StoredRecord] = []
-    package var answers: [(call: CallNumber, result: Result<TransactionAnswer, Failure>)] = []
+    package var responses:
+        [(call: PendingRequestID, result: Result<TransactionResponse, Failure>)] = []
     /// To be retried until all participants have them, then reported with `markersWritten`.
     package var markers: [Markers] = []
 }

@@ -11,9 +11,9 @@ import Testing
         _ principal: String, _ operation: AccessOperation, _ topic: String, isPrefix: Bool = false,
         host: String = "*", denies: Bool = false
     ) {
-        let scope = AccessRule.Scope(.topic(topic), isPrefix: isPrefix)
+        let scope = ACL.Scope(.topic(topic), isPrefix: isPrefix)
         image.apply(
-            .rule(AccessRule(principal, operation, scope, host: host, denies: denies), exists: true)
+            .rule(ACL(principal, operation, scope, host: host, denies: denies), exists: true)
         )
     }
 
@@ -26,14 +26,14 @@ import Testing
         ).allows
     }
 
-    @Test mutating func aDenialGoesBeforeEveryPermissionButThatOfSuperUsers() {
+    @Test mutating func denyOverridesAllowExceptForSuperUsers() {
         add("User:a", .all, "shop-cards")
         add("User:*", .read, "shop-", isPrefix: true, denies: true)
         #expect(!may("a", .read, "shop-cards") && may("a", .write, "shop-cards"))
         #expect(may("root", .read, "shop-cards"))
     }
 
-    @Test mutating func whoMayUseAThingMaySeeItAndADenialOfUseDoesNotHideIt() {
+    @Test mutating func allowImpliesDescribeAndDenyDoesNot() {
         add("User:a", .write, "t")
         add("User:a", .read, "t", denies: true)
         #expect(
@@ -41,21 +41,21 @@ import Testing
                 && !may("b", .describe, "t"))
     }
 
-    @Test mutating func aRoleHoldsForItsUsersAndAHostForItself() {
+    @Test mutating func roleAndHostACLsMatchOnlyTheirOwn() {
         add("Role:r", .read, "*", host: "10.0.0.1")
         add("Role:r", .write, "*", host: "10.0.0.2")
         image.apply(.roles(user: "a", ["r"]))
         #expect(may("a", .read, "t") && !may("a", .write, "t") && !may("r", .read, "t"))
     }
 
-    @Test mutating func allNamesWithAPrefixNeedARuleAboutAllOfThem() {
+    @Test mutating func prefixRequestNeedsACoveringACL() {
         add("User:a", .read, "shop")
         add("User:b", .read, "sh", isPrefix: true)
         #expect(!may("a", .read, "shop", isPrefix: true) && may("b", .read, "shop", isPrefix: true))
         #expect(!may("b", .read, "s"))
     }
 
-    @Test mutating func aPrefixHoldsForEverySpellingOfAName() {
+    @Test mutating func prefixMatchesEverySpellingOfAName() {
         add("User:a", .read, "*")
         add("User:a", .read, "KYC-", isPrefix: true, denies: true)
         add("User:a", .read, "caf\u{e9}-", isPrefix: true, denies: true)
@@ -76,12 +76,12 @@ import Testing
         image.apply(.roles(user: "bob", [kelvin]))
         #expect(may("Kate", .write, "t") && may("Kate", .read, "t") && !may("bob", .read, "t"))
         #expect(!may(kelvin, .write, "t") && !may(kelvin, .read, "t"))
-        #expect(!image.rules.letsWrite(["User:" + kelvin]))
+        #expect(!image.rules.allowsAnyWrite(["User:" + kelvin]))
         add("User:" + kelvin, .write, "t")
         #expect(may(kelvin, .write, "t") && image.rules.count == 3)
     }
 
-    @Test mutating func aQuotaHoldsForOneSpellingOfAUser() {
+    @Test mutating func quotaAppliesToOneSpellingOfAUser() {
         image.apply(.quota(QuotaKey(.produce, user: "Kate"), perSecond: 1))
         var ledger = UsageLedger()
         let clients = ["Kate", "\u{212a}ate"].map { ClientName(user: $0, id: "") }
@@ -106,31 +106,31 @@ import Testing
         #expect(!hides("a", under: "shop-o") && !hides("a", under: "shop-", but: "shop-cards"))
     }
 
-    @Test mutating func anotherUsersRuleHidesSomeOfTheNamesThatAreForEverybody() {
+    @Test mutating func anotherUsersACLHidesPartOfAnUnprotectedPrefix() {
         policy = AccessPolicy(allowsUnprotected: true)
         add("User:b", .read, "shop-", isPrefix: true)
         #expect(hides("a", under: "") && !hides("b", under: "") && !hides("a", under: "t"))
     }
 
-    @Test mutating func anybodysRuleEndsThatAResourceIsForEverybody() {
+    @Test mutating func anyACLProtectsAResource() {
         policy = AccessPolicy(allowsUnprotected: true)
         add("User:b", .read, "t")
         #expect(!may("a", .write, "t") && may("a", .write, "u"))
     }
 
-    @Test mutating func rulesThatWereRemovedLeaveNothingBehind() {
+    @Test mutating func removedACLsLeaveNoState() {
         for _ in 1...2 { add("User:a", .write, "t", isPrefix: true) }
-        #expect(image.count == 1 && image.rules.letsWrite(["User:a"]))
+        #expect(image.count == 1 && image.rules.allowsAnyWrite(["User:a"]))
         for rule in image.rules.all { image.apply(.rule(rule, exists: false)) }
         #expect(image == AccessImage())
     }
 
-    @Test func aCommandInADenialCanBePastedWhateverTheClientHasNamed() {
-        let rule = AccessRule("User:-a", .read, .init(.group("x'; rm -r $HOME")))
+    @Test func suggestedCommandIsShellQuoted() {
+        let rule = ACL("User:-a", .read, .init(.group("x'; rm -r $HOME")))
         #expect(rule.arguments == #"--user=-a --allow read --group 'x'\''; rm -r $HOME'"#)
     }
 
-    @Test mutating func answersHoldNothingOfAPassword() {
+    @Test mutating func responsesContainNoSecrets() {
         let credential = ScramCredential(
             salt: [1], iterations: 4096, storedKey: [2], serverKey: [3])
         image.apply(.credential(user: "a", .sha256, credential))

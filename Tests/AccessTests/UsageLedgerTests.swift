@@ -15,7 +15,7 @@ import Testing
         ledger.throttle(.produce, of: ClientName(user: user, id: id), in: image, now: now)?.wait
     }
 
-    @Test mutating func aClientThatWaitsAsItIsToldGetsItsRate() {
+    @Test mutating func throttledClientGetsItsRate() {
         image.apply(.quota(QuotaKey(.produce, user: "a"), perSecond: 1000))
         for _ in 1...400 {
             write(250, "a")
@@ -24,7 +24,7 @@ import Testing
         #expect(now == .zero + .seconds(99))
     }
 
-    @Test mutating func aQuotaOfRequestsHoldsBackRequestsOfEveryKind() {
+    @Test mutating func requestQuotaThrottlesAllRequests() {
         image.apply(.quota(QuotaKey(.requests, user: "a"), perSecond: 4))
         let client = ClientName(user: "a", id: "")
         for _ in 1...4 { ledger.charge(1, .requests, to: client, in: image, now: now) }
@@ -39,7 +39,7 @@ import Testing
         #expect(wait("a", "two") == .seconds(2) && wait("b", "one") == nil)
     }
 
-    @Test mutating func theMostSpecificQuotaHoldsAndANewLimitForgivesOldDebts() {
+    @Test mutating func mostSpecificQuotaAppliesAndANewLimitResetsUsage() {
         image.apply(.quota(QuotaKey(.produce, clientID: "c"), perSecond: 1))
         image.apply(.quota(QuotaKey(.produce, user: "a"), perSecond: 1000))
         write(2000, "a", "c")

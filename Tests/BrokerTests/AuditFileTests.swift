@@ -65,16 +65,16 @@ import Testing
         let lines = try lines()
         let written = lines.count { $0["event"] as? String == "authorization" }
         let dropped = lines.compactMap { $0["authorization"] as? Int }.reduce(0, +)
-        #expect(written + dropped == 5_001 && written <= 2 * AuditFile.maxFailuresOfSource + 1)
+        #expect(written + dropped == 5_001 && written <= 2 * AuditFile.maxFailuresPerSource + 1)
         #expect(lines.contains { $0["principal"] as? String == "User:bob" })
         #expect(lines.contains { $0["event"] as? String == "change" })
     }
 
     @Test func anUnknownOutcomeIsLimitedOnlyForCallersWithoutPermission() async throws {
         let (file, details) = (try open(), String(repeating: "x", count: 2_000))
-        file.noteAdministrator(caller())
+        file.recordAdministrator(caller())
         for user in ["alice", "mallory"] {
-            for _ in 1...2 * AuditFile.maxFailuresOfSource {
+            for _ in 1...2 * AuditFile.maxFailuresPerSource {
                 file.write(.authorization, .denied, of: caller(user)) { [:] }
             }
             let audit = ChangeAudit(
@@ -87,7 +87,7 @@ import Testing
         #expect(whole.map { $0["principal"] as? String } == ["User:alice"])
     }
 
-    @Test func aLargeRefusedRequestIsNotDecoded() async throws {
+    @Test func aLargeDeniedRequestIsNotDecoded() async throws {
         let file = try open()
         let method = try #require(AuditedMethod.all["Admin/DeleteTopic"])
         let audit = ChangeAudit(
@@ -102,7 +102,7 @@ import Testing
         #expect(try lines().allSatisfy { $0["outcome"] as? String == "denied" })
     }
 
-    @Test func linesWaitWhileTheFileCanNotBeWrittenAndHealthSaysSo() async throws {
+    @Test func writeFailuresBufferLinesAndAreAHealthFinding() async throws {
         let file = try open()
         try FileManager.default.removeItem(atPath: directory)
         #expect(throws: Failure.self) { try file.create() }

@@ -48,7 +48,7 @@ import Testing
             open = .heartbeat(completion)
         }
 
-        func answer(_ error: Failure) {
+        func fail(_ error: Failure) {
             let call = open
             open = nil
             switch call {
@@ -81,7 +81,7 @@ import Testing
             throw Failure(.invalidRequest, "unexpected request")
         }
 
-        func reportReplicas(_ report: ReplicaReport) async throws -> [ReplicaReportAnswer] {
+        func reportReplicas(_ report: ReplicaReport) async throws -> [ReplicaReportResult] {
             throw Failure(.invalidRequest, "unexpected request")
         }
 
@@ -138,12 +138,12 @@ import Testing
         for isStalled in [true, false] {
             report.hasStalledLoop = isStalled
             controller.heartbeat(fenced: !isStalled)
-            pass(500)
+            advance(500)
         }
         #expect(controller.heartbeats.map(\.wantsFence) == [false, true, false])
     }
 
-    private func pass(_ milliseconds: Int64) {
+    private func advance(_ milliseconds: Int64) {
         loop.advanceTime(by: .milliseconds(milliseconds))
     }
 
@@ -185,12 +185,12 @@ import Testing
             Failure(.throttlingQuotaExceeded, "full"), Failure(.unknownServerError, "?"),
             Failure(.brokerNotAvailable, "its predecessor's session has not ended"),
         ])
-    func registrationIsTriedAgain(_ error: Failure) {
+    func registrationIsRetried(_ error: Failure) {
         register()
         for _ in 0..<100 {
-            controller.answer(error)
+            controller.fail(error)
             #expect(controller.open == nil)
-            pass(100)
+            advance(100)
         }
         #expect(controller.registrations == 101)
         controller.register(10)
@@ -200,10 +200,10 @@ import Testing
     @Test(
         "Registration fails after a permanent error",
         arguments: [ErrorCode.inconsistentClusterID, .unsupportedVersion, .invalidRequest])
-    func refusalThatStays(_ code: ErrorCode) {
+    func permanentError(_ code: ErrorCode) {
         register()
-        controller.answer(Failure(code, "no"))
-        pass(10_000)
+        controller.fail(Failure(code, "no"))
+        advance(10_000)
         #expect(results.list == [code.name])
         #expect(controller.registrations == 1)
         #expect(lifecycle.epoch == .none)
@@ -214,19 +214,19 @@ import Testing
         register()
         var waited: Int64 = 0
         while results.list.isEmpty, waited < 20_000 {
-            controller.answer(Failure(.duplicateBrokerRegistration, "broker 7 is alive"))
-            pass(100)
+            controller.fail(Failure(.duplicateBrokerRegistration, "broker 7 is alive"))
+            advance(100)
             waited += 100
         }
         #expect(results.list == ["DUPLICATE_BROKER_REGISTRATION"])
         #expect(6_000...6_300 ~= waited)
     }
 
-    @Test func duplicateThatDiesMakesRoom() {
+    @Test func registrationSucceedsOnceTheDuplicateDies() {
         register()
         for _ in 0..<20 {
-            controller.answer(Failure(.duplicateBrokerRegistration, "broker 7 is alive"))
-            pass(100)
+            controller.fail(Failure(.duplicateBrokerRegistration, "broker 7 is alive"))
+            advance(100)
         }
         controller.register(11)
         #expect(results.list == ["11"])
@@ -238,7 +238,7 @@ import Testing
         #expect(results.list == ["failed"])
         // A late response is ignored.
         controller.register(10)
-        pass(10_000)
+        advance(10_000)
         #expect(results.list == ["failed"] && lifecycle.epoch == .none)
         #expect(controller.registrations == 1)
         register()
@@ -259,7 +259,7 @@ import Testing
         controller.heartbeat(fenced: true)
         // Fenced brokers send heartbeats more often.
         results.applied = 11
-        pass(50)
+        advance(50)
         #expect(controller.heartbeats.last?.appliedOffset == 11)
         #expect(results.list == ["10"] && lifecycle.isFenced)
         controller.heartbeat(fenced: false)
@@ -268,84 +268,84 @@ import Testing
         #expect(results.list.last == "at once")
     }
 
-    @Test func heartbeatsKeepTheirPace() {
+    @Test func heartbeatIntervals() {
         serve()
-        pass(499)
+        advance(499)
         #expect(controller.heartbeats.isEmpty)
-        pass(1)
+        advance(1)
         #expect(controller.heartbeats.count == 1)
         // The next heartbeat waits for this response, and then follows immediately.
-        pass(700)
+        advance(700)
         #expect(controller.heartbeats.count == 1)
         controller.heartbeat(fenced: false)
-        pass(0)
+        advance(0)
         #expect(controller.heartbeats.count == 2)
         // A failed heartbeat is retried quickly, because another controller may be active.
-        controller.answer(Failure(status: .unavailable, "lost"))
-        pass(49)
+        controller.fail(Failure(status: .unavailable, "lost"))
+        advance(49)
         #expect(controller.heartbeats.count == 2)
-        pass(1)
+        advance(1)
         #expect(controller.heartbeats.count == 3)
         controller.heartbeat(fenced: false)
-        pass(499)
+        advance(499)
         #expect(controller.heartbeats.count == 3)
-        pass(1)
+        advance(1)
         #expect(controller.heartbeats.count == 4)
         #expect(!lifecycle.isFenced && !lifecycle.hasEnded)
     }
 
     @Test func fencedBrokerAsksToServeAgain() {
         serve()
-        pass(500)
+        advance(500)
         controller.heartbeat(fenced: true)
         #expect(lifecycle.isFenced)
-        pass(50)
+        advance(50)
         #expect(controller.heartbeats.count == 2)
         controller.heartbeat(fenced: false)
         #expect(!lifecycle.isFenced)
     }
 
     @Test("A broker reports its staleness after a session timeout without a response")
-    func unconfirmedBroker() {
-        #expect(lifecycle.standing.isFenced)
+    func staleness() {
+        #expect(lifecycle.status.isFenced)
         serve()
-        #expect(lifecycle.standing == BrokerStanding())
-        pass(2_999)
-        #expect(lifecycle.standing.unconfirmedTime == .zero && lifecycle.standing.isInDoubt)
-        pass(1)
-        #expect(lifecycle.standing.unconfirmedTime == .seconds(3))
-        #expect(!lifecycle.standing.isFenced)
+        #expect(lifecycle.status == BrokerSessionStatus())
+        advance(2_999)
+        #expect(lifecycle.status.staleness == .zero && lifecycle.status.mayBeStale)
+        advance(1)
+        #expect(lifecycle.status.staleness == .seconds(3))
+        #expect(!lifecycle.status.isFenced)
         // The send time counts, because the response may have been delayed.
         controller.heartbeat(fenced: false)
-        #expect(lifecycle.standing.unconfirmedTime == .zero && !lifecycle.standing.isFenced)
-        pass(0)
+        #expect(lifecycle.status.staleness == .zero && !lifecycle.status.isFenced)
+        advance(0)
         controller.heartbeat(fenced: true)
-        #expect(lifecycle.standing.isFenced)
+        #expect(lifecycle.status.isFenced)
     }
 
     @Test("C1: a broker whose epoch is stale stops, and says why")
     func staleEpoch() {
         serve()
         lifecycle.onFailure = { [results] in results.add(Result<Void, any Error>.failure($0)) }
-        pass(500)
-        controller.answer(Failure(.staleBrokerEpoch, "epoch 12"))
+        advance(500)
+        controller.fail(Failure(.staleBrokerEpoch, "epoch 12"))
         #expect(results.list == ["STALE_BROKER_EPOCH"])
         #expect(lifecycle.hasEnded)
-        pass(10_000)
+        advance(10_000)
         #expect(controller.heartbeats.count == 1)
     }
 
     @Test func unregisteredBrokerStops() {
         serve()
         lifecycle.onFailure = { [results] in results.add(Result<Void, any Error>.failure($0)) }
-        pass(500)
-        controller.answer(Failure(.brokerIDNotRegistered, "not registered"))
+        advance(500)
+        controller.fail(Failure(.brokerIDNotRegistered, "not registered"))
         #expect(results.list == ["BROKER_ID_NOT_REGISTERED"])
         #expect(lifecycle.hasEnded)
     }
 
     @Test("A failed broker stops its heartbeats, so that it is fenced")
-    func failedBrokerIsSilent() {
+    func failedBrokerStopsHeartbeats() {
         register()
         controller.register(10)
         lifecycle.whenUnfenced { [results] in results.add($0.map { "serving" }) }
@@ -354,7 +354,7 @@ import Testing
         loop.run()
         #expect(results.list == ["10", "failed"])
         controller.heartbeat(fenced: false)
-        pass(10_000)
+        advance(10_000)
         #expect(controller.heartbeats.count == 1)
         #expect(lifecycle.isFenced)
     }
@@ -369,7 +369,7 @@ import Testing
         #expect(!lifecycle.isCurrent(in: Self.image(12)))
         #expect(!lifecycle.isCurrent(in: Self.image(12)))
         #expect(results.list == ["STALE_BROKER_EPOCH"])
-        pass(10_000)
+        advance(10_000)
         #expect(controller.heartbeats.isEmpty)
     }
 
@@ -395,20 +395,20 @@ import Testing
         #expect(controller.heartbeats.count == 1)
         #expect(controller.heartbeats.last?.wantsShutdown == true)
         controller.heartbeat(fenced: false)
-        pass(20)
+        advance(20)
         #expect(controller.heartbeats.count == 2)
         #expect(results.list == [])
         controller.heartbeat(fenced: true, shouldShutDown: true)
         #expect(results.list == ["released: true"])
         // A heartbeat would start another session, which would block the next process.
-        pass(10_000)
+        advance(10_000)
         #expect(controller.heartbeats.count == 2)
         #expect(results.list == ["released: true"])
     }
 
-    @Test func shutdownFollowsAHeartbeatThatIsOnItsWay() {
+    @Test func shutdownWaitsForTheInFlightHeartbeat() {
         serve()
-        pass(500)
+        advance(500)
         #expect(controller.heartbeats.last?.wantsShutdown == false)
         shutDown()
         #expect(controller.heartbeats.count == 1)
@@ -417,17 +417,17 @@ import Testing
         #expect(controller.heartbeats.last?.wantsShutdown == true)
     }
 
-    @Test func shutdownDoesNotWaitForEver() {
+    @Test func shutdownTimesOut() {
         serve()
         shutDown(.seconds(1))
         for _ in 0..<60 {
-            if controller.open != nil { controller.answer(Failure(.notController, "none")) }
-            pass(20)
+            if controller.open != nil { controller.fail(Failure(.notController, "none")) }
+            advance(20)
         }
         #expect(results.list == ["released: false"])
     }
 
-    @Test func shutdownOfABrokerThatNeverHeartbeatOrHasEndedIsOverAtOnce() {
+    @Test func shutdownFailsImmediatelyWithoutASession() {
         shutDown()
         #expect(results.list == ["released: false"])
         serve()

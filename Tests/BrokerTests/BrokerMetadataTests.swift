@@ -16,7 +16,7 @@ import Testing
 
     private final class Box {
         var seen: [Seen] = []
-        var answers: [String] = []
+        var completions: [String] = []
         var failures = 0
         var highWatermark: Offset = 0
     }
@@ -39,8 +39,8 @@ import Testing
     private func wait(below offset: Offset, _ name: String) {
         metadata.whenApplied(below: offset) { [box] result in
             switch result {
-            case .success: box.answers.append(name)
-            case .failure: box.answers.append("\(name) failed")
+            case .success: box.completions.append(name)
+            case .failure: box.completions.append("\(name) failed")
             }
         }
     }
@@ -95,36 +95,36 @@ import Testing
         #expect(box.seen.last?.delta.isEmpty == true)
     }
 
-    @Test func whoeverWaitsForAnOffsetIsCalledOnceItIsPublished() {
+    @Test func waitersAreCalledOnceTheirOffsetIsPublished() {
         box.highWatermark = 2
         wait(below: 0, "nothing")
         wait(below: 1, "first")
         wait(below: 2, "second")
         wait(below: 3, "third")
-        #expect(box.answers == ["nothing"])
+        #expect(box.completions == ["nothing"])
         commit([Self.topic(1).encoded()], at: 0)
         // Applied, but not published until the high watermark is reached.
         wait(below: 1, "late")
-        #expect(box.answers == ["nothing"])
+        #expect(box.completions == ["nothing"])
         commit([Self.topic(2).encoded()], at: 1)
-        #expect(box.answers == ["nothing", "first", "second", "late"])
+        #expect(box.completions == ["nothing", "first", "second", "late"])
         box.highWatermark = 3
         commit([Self.topic(3).encoded()], at: 2)
-        #expect(box.answers.last == "third")
+        #expect(box.completions.last == "third")
     }
 
     @Test func waiterMayWaitAgain() {
         box.highWatermark = 1
         metadata.whenApplied(below: 1) { [self] _ in wait(below: 2, "again") }
         commit([Self.topic(1).encoded()], at: 0)
-        #expect(box.answers == [])
+        #expect(box.completions == [])
         box.highWatermark = 2
         commit([Self.topic(2).encoded()], at: 1)
-        #expect(box.answers == ["again"])
+        #expect(box.completions == ["again"])
     }
 
     @Test("R22: an undecodable record stops the replay, and its batch is not applied")
-    func recordThatCannotBeUnderstood() {
+    func undecodableRecord() {
         subscribe()
         box.highWatermark = 1
         commit([Self.topic(1).encoded()], at: 0)
@@ -132,7 +132,7 @@ import Testing
         wait(below: 3, "waiter")
         commit([Self.topic(2).encoded(), [0xff, 0xff]], at: 1)
         #expect(box.failures == 1)
-        #expect(box.answers == ["waiter failed"])
+        #expect(box.completions == ["waiter failed"])
         #expect(metadata.current.nextOffset == 1)
         #expect(metadata.current.topic(named: "t2") == nil)
         #expect(box.seen.map(\.offset) == [0, 1])
@@ -140,7 +140,7 @@ import Testing
         commit([Self.topic(3).encoded()], at: 3)
         #expect(metadata.current.nextOffset == 1 && box.failures == 1)
         wait(below: 1, "after")
-        #expect(box.answers.last == "after failed")
+        #expect(box.completions.last == "after failed")
         subscribe()
         #expect(box.seen.map(\.offset) == [0, 1])
     }

@@ -105,10 +105,10 @@ import Testing
         return BrokerNode(configuration: configuration, logger: logger)
     }
 
-    private func call<Answer: Message>(
+    private func call<Response: Message>(
         _ port: Int, _ method: String, _ request: some Message,
-        returning: Answer.Type = Answer.self
-    ) async throws -> Answer {
+        returning: Response.Type = Response.self
+    ) async throws -> Response {
         let client = RPCClient(
             host: "127.0.0.1", port: port,
             eventLoop: MultiThreadedEventLoopGroup.singleton.next(), logger: logger)
@@ -117,9 +117,9 @@ import Testing
     }
 
     private func registration(_ port: Int) async throws -> WireClusterNode {
-        let answer: WireDescribeClusterResponse = try await call(
+        let response: WireDescribeClusterResponse = try await call(
             port, "Admin/DescribeCluster", WireDescribeClusterRequest())
-        return try #require(answer.nodes.first { $0.role == "broker" })
+        return try #require(response.nodes.first { $0.role == "broker" })
     }
 
     private func produce(_ value: String, _ port: Int) async throws {
@@ -142,7 +142,7 @@ import Testing
     @Test(
         "A broker registers, serves, shuts down cleanly, and restarts with a new epoch and its records",
         .timeLimit(.minutes(1)))
-    func comesAndGoes() async throws {
+    func restart() async throws {
         try await withController { cluster in
             let port = try await freePort()
             let first = try broker(1, in: "b", of: cluster, port: port)
@@ -203,13 +203,13 @@ import Testing
             let request = Kafka.Metadata.Request(
                 topics: [.init(name: "t")], allowAutoTopicCreation: true)
             try await KafkaTestClient.with(port: port) { client in
-                var answer = try await client.ask(Kafka.Metadata.self, request)
+                var response = try await client.roundTrip(Kafka.Metadata.self, request)
                 // A broker that considers itself fenced does not report a topic as unknown.
-                while answer.topics.first?.error == .leaderNotAvailable {
+                while response.topics.first?.error == .leaderNotAvailable {
                     try await Task.sleep(for: .milliseconds(5))
-                    answer = try await client.ask(Kafka.Metadata.self, request)
+                    response = try await client.roundTrip(Kafka.Metadata.self, request)
                 }
-                #expect(answer.topics.map(\.error) == [.unknownTopicOrPartition])
+                #expect(response.topics.map(\.error) == [.unknownTopicOrPartition])
             }
             // The controller would refuse a topic that exists.
             var create = WireCreateTopicRequest()

@@ -58,10 +58,10 @@ import Testing
         }
     }
 
-    private func survey(
+    private func scan(
         _ paths: [String], required: Int = 0
-    ) throws(MetaPropertiesError) -> LogDirectorySurvey {
-        try LogDirectorySurvey(
+    ) throws(MetaPropertiesError) -> LogDirectoryScan {
+        try LogDirectoryScan(
             of: paths, required: paths[required], nodeID: 7, clusterID: "c", checksWriting: true)
     }
 
@@ -70,15 +70,15 @@ import Testing
         try withDirectories(2) { paths, _ in
             try MetaProperties(clusterID: "other", nodeID: 7, directoryID: .random())
                 .write(to: paths[1])
-            #expect(throws: MetaPropertiesError.self) { try survey(paths) }
+            #expect(throws: MetaPropertiesError.self) { try scan(paths) }
             try MetaProperties(clusterID: "c", nodeID: 8, directoryID: .random())
                 .write(to: paths[1])
-            #expect(throws: MetaPropertiesError.self) { try survey(paths) }
+            #expect(throws: MetaPropertiesError.self) { try scan(paths) }
             // An unreadable directory is skipped.
             for name in ["meta.properties", ".meta.properties.copy"] {
                 try "x".write(toFile: paths[1] + "/" + name, atomically: true, encoding: .utf8)
             }
-            #expect(try survey(paths).unusable.map(\.path) == [paths[1]])
+            #expect(try scan(paths).unusable.map(\.path) == [paths[1]])
         }
     }
 
@@ -89,12 +89,12 @@ import Testing
             try FileManager.default.removeItem(atPath: paths[1] + "/meta.properties")
             try FileManager.default.removeItem(atPath: paths[2])
             try "".write(toFile: paths[2], atomically: true, encoding: .utf8)
-            let found = try survey(paths)
+            let found = try scan(paths)
             #expect(found.usable.map(\.path) == [paths[0]])
             #expect(found.usable.map(\.properties.directoryID) == [ids[0]])
             #expect(found.unusable.map(\.path) == [paths[1], paths[2]])
-            #expect(throws: MetaPropertiesError.self) { try survey(paths, required: 1) }
-            #expect(throws: MetaPropertiesError.self) { try survey([paths[1], paths[2]]) }
+            #expect(throws: MetaPropertiesError.self) { try scan(paths, required: 1) }
+            #expect(throws: MetaPropertiesError.self) { try scan([paths[1], paths[2]]) }
         }
     }
 }

@@ -21,24 +21,24 @@ import Testing
     /// Records what a consumer received.
     private final class Reader: Sendable {
         private struct State {
-            var answers: [WireFetchResponse] = []
+            var responses: [WireFetchResponse] = []
             var values: [String] = []
             var bytes = 0
             var end: Failure??
         }
         private let state = Mutex(State())
 
-        func take(_ message: ByteBuffer) {
+        func receive(_ message: ByteBuffer) {
             do {
-                let answer = try PayloadEncoding.protobuf.decode(
+                let response = try PayloadEncoding.protobuf.decode(
                     WireFetchResponse.self, from: message)
                 var values: [String] = []
-                var reader = RecordReader(ByteBuffer(bytes: answer.recordBatches))
+                var reader = RecordReader(ByteBuffer(bytes: response.recordBatches))
                 while let record = try reader.next() {
                     values.append(record.value.map { String(buffer: $0) } ?? "")
                 }
                 state.withLock { state in
-                    state.answers.append(answer)
+                    state.responses.append(response)
                     state.values += values
                     state.bytes += message.readableBytes
                 }
@@ -49,11 +49,11 @@ import Testing
 
         func end(_ error: Failure?) { state.withLock { $0.end = .some(error) } }
 
-        var answers: [WireFetchResponse] { state.withLock { $0.answers } }
+        var responses: [WireFetchResponse] { state.withLock { $0.responses } }
         var values: [String] { state.withLock { $0.values } }
         /// The values that arrived as decoded records.
         var readableValues: [String] {
-            answers.flatMap { answer in answer.records.map { $0.value.text } }
+            responses.flatMap { response in response.records.map { $0.value.text } }
         }
         var bytes: Int { state.withLock { $0.bytes } }
         var hasEnded: Bool { state.withLock { $0.end != nil } }
@@ -64,7 +64,7 @@ import Testing
     private func withClient(
         of cluster: ReplicaCluster, limits: RPCLimits = RPCLimits(),
         clientLimits: RPCLimits = RPCLimits(),
-        standing: @escaping @Sendable () -> BrokerStanding = { BrokerStanding() },
+        brokerStatus: @escaping @Sendable () -> BrokerSessionStatus = { BrokerSessionStatus() },
         _ body: (RPCClient) async throws -> Void
     ) async throws {
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
@@ -80,8 +80,8 @@ import Testing
                     workers: replica.environment.workers, encoding: call.encoding, maxBytes: 20)
                 FetchStream(
                     FetchRecordsRequest(request), from: replica, maxBytes: 1 << 16, call: call,
-                    standing: standing,
-                    readable: request.readable ? readable : nil
+                    status: brokerStatus,
+                    readable: request.decodeRecords ? readable : nil
                 ).start()
             } catch {
                 call.fail(error)
@@ -89,7 +89,8 @@ import Testing
         }
         let group = MultiThreadedEventLoopGroup.singleton
         let server = try await Listener.start(
-            host: "127.0.0.1", port: 0, doors: [RPCDoor(router, limits: limits, logger: logger)],
+            host: "127.0.0.1", port: 0,
+            handlers: [RPCHandler(router, limits: limits, logger: logger)],
             group: group, logger: logger)
         let client = RPCClient(
             host: "127.0.0.1", port: server.port, eventLoop: group.next(), limits: clientLimits,
@@ -114,11 +115,11 @@ import Testing
         request.topic = "t"
         request.offset = offset
         if let epoch { request.currentLeaderEpoch = epoch }
-        request.readable = readable
+        request.decodeRecords = readable
         let reader = Reader()
         let stream = client.serverStream(
             "/test/FetchStream", [try PayloadEncoding.protobuf.encode(request)],
-            onMessage: { reader.take($0) }, onEnd: { reader.end($0) })
+            onMessage: { reader.receive($0) }, onEnd: { reader.end($0) })
         return (stream, reader)
     }
 
@@ -129,7 +130,7 @@ import Testing
         }.get()
     }
 
-    @Test func readableRecordsArePushedWhereTheyAreAskedFor() async throws {
+    @Test func decodedRecordsArePushedOnRequest() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             _ = try cluster.createTopic("t", replicas: [1])
             // One batch, which takes several small responses.
@@ -149,21 +150,22 @@ import Testing
         }
     }
 
-    @Test func aReaderWithoutNewsIsToldThatTheLeaderIsCutOffAndThatItIsFenced() async throws {
+    @Test func idleStreamReportsStalenessAndFencing() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             _ = try cluster.createTopic("t", replicas: [1])
             // The broker leads once this is written.
             _ = try await cluster.produce(["old"], to: "t", at: 1)
-            let standing = Mutex(BrokerStanding())
-            try await withClient(of: cluster, standing: { standing.withLock { $0 } }) { client in
+            let brokerStatus = Mutex(BrokerSessionStatus())
+            try await withClient(of: cluster, brokerStatus: { brokerStatus.withLock { $0 } }) {
+                client in
                 let (_, reader) = try open(client)
-                try await cluster.eventually("a response") { reader.answers.count == 1 }
-                #expect(reader.answers[0].unconfirmedMs == 0)
-                standing.withLock { $0.unconfirmedTime = .seconds(7) }
+                try await cluster.eventually("a response") { reader.responses.count == 1 }
+                #expect(reader.responses[0].stalenessMs == 0)
+                brokerStatus.withLock { $0.staleness = .seconds(7) }
                 try await cluster.eventually("the staleness is reported") {
-                    reader.answers.last?.unconfirmedMs == 7000
+                    reader.responses.last?.stalenessMs == 7000
                 }
-                standing.withLock { $0.isFenced = true }
+                brokerStatus.withLock { $0.isFenced = true }
                 try await cluster.eventually("the end") { reader.hasEnded }
                 #expect(reader.error?.code == .notLeaderOrFollower)
             }
@@ -182,24 +184,24 @@ import Testing
                 }
                 let all = ["old"] + (0..<10).map { "\($0)" }
                 try await cluster.eventually("all in order, each once") { reader.values == all }
-                #expect(reader.answers.last?.highWatermark == 11)
+                #expect(reader.responses.last?.highWatermark == 11)
                 stream.cancel()
             }
         }
     }
 
     @Test("A consumer at the log end gets one immediate response, and then only records")
-    func firstAnswerComesAtOnce() async throws {
+    func firstResponseIsImmediate() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             _ = try cluster.createTopic("t", replicas: [1])
             _ = try await cluster.produce(["old"], to: "t", at: 1)
             try await withClient(of: cluster) { client in
                 let (stream, reader) = try open(client, from: 1)
-                try await cluster.eventually("the first response") { reader.answers.count == 1 }
-                #expect(reader.answers.first?.highWatermark == 1)
-                #expect(reader.answers.first?.recordBatches.isEmpty == true)
+                try await cluster.eventually("the first response") { reader.responses.count == 1 }
+                #expect(reader.responses.first?.highWatermark == 1)
+                #expect(reader.responses.first?.recordBatches.isEmpty == true)
                 try await cluster.eventually("it waits") { try await waiting(cluster) == 1 }
-                #expect(reader.answers.count == 1)
+                #expect(reader.responses.count == 1)
                 _ = try await cluster.produce(["new"], to: "t", at: 1)
                 try await cluster.eventually("the record") { reader.values == ["new"] }
                 stream.cancel()
@@ -207,7 +209,7 @@ import Testing
         }
     }
 
-    @Test func readerThatGoesAwayIsForgotten() async throws {
+    @Test func closedStreamReleasesItsFetch() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             _ = try cluster.createTopic("t", replicas: [1])
             _ = try await cluster.produce(["old"], to: "t", at: 1)
@@ -301,7 +303,7 @@ import Testing
         let reader = Reader()
         _ = client.serverStream(
             "/millrace.v1.Broker/FetchStream", [try PayloadEncoding.protobuf.encode(request)],
-            onMessage: { reader.take($0) }, onEnd: { reader.end($0) })
+            onMessage: { reader.receive($0) }, onEnd: { reader.end($0) })
         return (client, reader)
     }
 
@@ -321,7 +323,7 @@ import Testing
                 }
                 guard asking.reader.hasEnded else { return false }
                 #expect(asking.reader.error == nil && asking.reader.values == [])
-                #expect(asking.reader.answers.map(\.preferredReadReplica) == [2])
+                #expect(asking.reader.responses.map(\.preferredReadReplica) == [2])
                 return true
             }
 
@@ -338,16 +340,16 @@ import Testing
             for (_, reader) in [reading, late] {
                 try await cluster.eventually("what comes later") { reader.values == ["a", "b"] }
             }
-            #expect(late.reader.answers.first?.highWatermark == 2)
+            #expect(late.reader.responses.first?.highWatermark == 2)
 
-            try await cluster.cut(2, 1)
+            try await cluster.block(2, 1)
             try await cluster.eventually("it is sent to the leader") { reading.reader.hasEnded }
             #expect(reading.reader.error?.code == .offsetNotAvailable)
             #expect(reading.reader.error?.currentLeader?.id == 1)
         }
     }
 
-    @Test func refusalsEndTheStreamBeforeItBegins() async throws {
+    @Test func invalidFetchEndsTheStreamWithoutAResponse() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             _ = try cluster.createTopic("t", replicas: [1])
             _ = try await cluster.produce(["old"], to: "t", at: 1)
@@ -358,7 +360,7 @@ import Testing
                 let (_, epoch) = try open(client, epoch: 3)
                 try await cluster.eventually("it ends") { epoch.hasEnded }
                 #expect(epoch.error?.code == .unknownLeaderEpoch)
-                #expect(epoch.answers.isEmpty)
+                #expect(epoch.responses.isEmpty)
             }
         }
     }

@@ -23,10 +23,10 @@ extension PendingFetchTests {
         }
     }
 
-    @Test func aFollowerServesThoseWhoAskForItAndWakesThemWhenMoreIsCommitted() async throws {
+    @Test func followerServesOptInFetchesAndWakesThemOnCommit() async throws {
         try await withFollower { cluster, follower, _ in
             let (_, refused) = try await start(follower, from: 0)
-            #expect(refused.refusal == .notLeaderOrFollower)
+            #expect(refused.errorCode == .notLeaderOrFollower)
             let (_, first) = try await start(follower, from: 0, fromReplica: true)
             #expect(try #require(first.outcome).get().end == 1)
             let (_, next) = try await start(follower, from: 1, fromReplica: true)
@@ -43,7 +43,7 @@ extension PendingFetchTests {
     func followersServeBelowTheirHighWatermark() async throws {
         try await withFollower { cluster, follower, _ in
             // The high watermark stalls, because broker 3 cannot fetch.
-            try await cluster.cut(3, 1)
+            try await cluster.block(3, 1)
             _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
             try await cluster.eventually("the follower has the record") {
                 try await cluster.status("t", at: 2).end == 2
@@ -52,7 +52,7 @@ extension PendingFetchTests {
             #expect(try #require(all.outcome).get().end == 1)
             let (_, next) = try await start(follower, from: 1, fromReplica: true)
             #expect(next.outcome == nil)
-            try await cluster.cut(3, 1, false)
+            try await cluster.block(3, 1, false)
             try await cluster.eventually("it is committed") { next.count == 1 }
             #expect(try #require(next.outcome).get().end == 2)
         }
@@ -68,7 +68,7 @@ extension PendingFetchTests {
             try await cluster.eventually("it is there") { late.count == 1 }
             #expect(try #require(late.outcome).get().end == 2)
 
-            try await cluster.cut(2, 1)
+            try await cluster.block(2, 1)
             _ = try await cluster.produce(["third"], to: "t", at: 1, acks: .leader)
             // Longer than a follower without a leader lets other fetches wait.
             let begin = ContinuousClock.now
@@ -76,12 +76,12 @@ extension PendingFetchTests {
                 follower, from: 0, maxWait: .seconds(3), fromReplica: true, minHighWatermark: 3)
             try await cluster.eventually("the fetch times out") { never.count == 1 }
             #expect(ContinuousClock.now - begin >= .seconds(3))
-            #expect(never.refusal == .requestTimedOut)
+            #expect(never.errorCode == .requestTimedOut)
             #expect(never.outcome?.failure?.message.contains("t-0 on broker 2 is 2,") == true)
 
             let (_, healed) = try await start(
                 follower, from: 0, fromReplica: true, minHighWatermark: 3)
-            try await cluster.cut(2, 1, false)
+            try await cluster.block(2, 1, false)
             try await cluster.eventually("the fetch completes") { healed.count == 1 }
             #expect(try #require(healed.outcome).get().end == 3)
         }
@@ -91,53 +91,53 @@ extension PendingFetchTests {
         try await withFollower { cluster, _, _ in
             let leader = try #require(try cluster.manager(1).replica(topic: "t", partition: 0))
             let (_, soon) = try await start(leader, from: 0, maxWait: .zero, minHighWatermark: 2)
-            #expect(soon.refusal == .requestTimedOut)
-            let (_, answer) = try await start(leader, from: 0, minHighWatermark: 2)
-            #expect(answer.outcome == nil)
+            #expect(soon.errorCode == .requestTimedOut)
+            let (_, response) = try await start(leader, from: 0, minHighWatermark: 2)
+            #expect(response.outcome == nil)
             _ = try await cluster.produce(["second"], to: "t", at: 1)
-            try await cluster.eventually("it is there") { answer.count == 1 }
-            #expect(try #require(answer.outcome).get().end == 2)
+            try await cluster.eventually("it is there") { response.count == 1 }
+            #expect(try #require(response.outcome).get().end == 2)
         }
     }
 
     @Test("L24: a partitioned follower serves what it has, and fails fetches that would wait")
-    func aFollowerThatIsCutOffSendsItsReadersAway() async throws {
+    func partitionedFollowerFailsWaitingFetches() async throws {
         try await withFollower { cluster, follower, _ in
             let (_, waiting) = try await start(follower, from: 1, fromReplica: true)
             #expect(waiting.outcome == nil)
-            try await cluster.cut(2, 1)
+            try await cluster.block(2, 1)
             try await cluster.eventually("the fetch fails") { waiting.count == 1 }
-            #expect(waiting.refusal == .offsetNotAvailable)
+            #expect(waiting.errorCode == .offsetNotAvailable)
             let (_, old) = try await start(follower, from: 0, fromReplica: true)
             #expect(try #require(old.outcome).get().end == 1)
             let (_, empty) = try await start(
                 follower, from: 1, maxWait: .zero, fromReplica: true)
-            #expect(empty.refusal == .offsetNotAvailable)
+            #expect(empty.errorCode == .offsetNotAvailable)
             // A consumer that has read the newest records from another replica.
             _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
             let (_, ahead) = try await start(follower, from: 2, fromReplica: true)
             try await cluster.eventually("the fetch fails") { ahead.count == 1 }
-            #expect(ahead.refusal == .offsetNotAvailable)
+            #expect(ahead.errorCode == .offsetNotAvailable)
         }
     }
 
-    @Test func aFollowerThatIsNotInSyncLetsNobodyWait() async throws {
+    @Test func outOfSyncFollowerFailsWaitingFetches() async throws {
         try await withFollower { cluster, follower, id in
             let (_, waiting) = try await start(follower, from: 1, fromReplica: true)
             // Keeps the follower from rejoining the ISR immediately.
-            try await cluster.cut(2, 1)
+            try await cluster.block(2, 1)
             cluster.commit([.partitionChange(PartitionChange(id: id, isr: [1, 3]))])
             try await cluster.eventually("the fetch fails") { waiting.count == 1 }
-            #expect(waiting.refusal == .offsetNotAvailable)
+            #expect(waiting.errorCode == .offsetNotAvailable)
         }
     }
 
-    @Test func aFollowerThatLeadsFromNowOnSaysSoOnceAndServesOn() async throws {
+    @Test func electedFollowerFailsWaitingFetchesAndServesNewOnes() async throws {
         try await withFollower { cluster, follower, id in
             let (_, waiting) = try await start(follower, from: 1, fromReplica: true)
             cluster.elect(2, isr: [1, 2, 3], of: id)
             try await cluster.eventually("the fetch fails") { waiting.count == 1 }
-            #expect(waiting.refusal == .notLeaderOrFollower)
+            #expect(waiting.errorCode == .notLeaderOrFollower)
             _ = try await cluster.produce(["second"], to: "t", at: 2)
             let (_, next) = try await start(follower, from: 1, fromReplica: true)
             #expect(try #require(next.outcome).get().end == 2)
@@ -149,18 +149,19 @@ extension PendingFetchTests {
         try await withFollower { cluster, follower, id in
             let epoch = try cluster.partition(id).leaderEpoch.rawValue
             for (lastRead, isThere) in [(epoch, true), (epoch + 1, false)] {
-                let (_, answer) = try await start(
-                    follower, from: 1, maxWait: .zero, lastReadEpoch: lastRead, fromReplica: true)
+                let (_, response) = try await start(
+                    follower, from: 1, maxWait: .zero, lastFetchedEpoch: lastRead, fromReplica: true
+                )
                 if isThere {
-                    #expect(try #require(answer.outcome).get().highWatermark == 1)
+                    #expect(try #require(response.outcome).get().highWatermark == 1)
                 } else {
-                    #expect(answer.refusal == .offsetNotAvailable)
+                    #expect(response.errorCode == .offsetNotAvailable)
                 }
             }
         }
     }
 
-    @Test func whoReadsOnWhileALogIsCutHearsThatItsRecordsAreLost() async throws {
+    @Test func fetchDuringTruncationFails() async throws {
         try await withFollower { cluster, follower, id in
             let epoch = try cluster.partition(id).leaderEpoch.rawValue
             _ = try await cluster.produce(["second"], to: "t", at: 1)
@@ -174,10 +175,11 @@ extension PendingFetchTests {
             try await cluster.start(3)
             cluster.elect(3, isr: [3], of: id)
             _ = try await cluster.produce(["other"], to: "t", at: 3, acks: .leader)
-            let (_, answer) = try await start(
-                follower, from: 3, maxWait: .seconds(20), lastReadEpoch: epoch, fromReplica: true)
-            try await cluster.eventually("it is refused") { answer.count == 1 }
-            #expect(answer.outcome?.failure != nil)
+            let (_, response) = try await start(
+                follower, from: 3, maxWait: .seconds(20), lastFetchedEpoch: epoch, fromReplica: true
+            )
+            try await cluster.eventually("it is refused") { response.count == 1 }
+            #expect(response.outcome?.failure != nil)
             // The high watermark alone is not enough: it is also 3 before the truncation.
             let newEpoch = try cluster.partition(id).leaderEpoch
             try await cluster.eventually("2 has what 3 has") {
@@ -186,9 +188,9 @@ extension PendingFetchTests {
                 }.get()
             }
             let (_, again) = try await start(
-                follower, from: 3, lastReadEpoch: epoch, fromReplica: true)
+                follower, from: 3, lastFetchedEpoch: epoch, fromReplica: true)
             try await cluster.eventually("it is refused again") { again.count == 1 }
-            #expect(again.refusal == .offsetNotAvailable)
+            #expect(again.errorCode == .offsetNotAvailable)
         }
     }
 }

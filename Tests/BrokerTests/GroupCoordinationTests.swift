@@ -49,16 +49,16 @@ struct GroupCoordinationTests {
             }
             for client in clients { #expect(try await client.committed(of: "t", for: "g") == 3) }
 
-            let place = try cluster.place(of: "g")
-            let old = try #require(try cluster.partition(place).leader)
+            let offsetsPartition = try cluster.offsetsPartition(of: "g")
+            let old = try #require(try cluster.partition(offsetsPartition).leader)
             let new = old == 1 ? NodeID(2) : 1
-            cluster.elect(new, isr: [1, 2, 3], of: place)
+            cluster.elect(new, isr: [1, 2, 3], of: offsetsPartition)
             for client in clients { #expect(try await client.committed(of: "t", for: "g") == 3) }
         }
     }
 
     @Test("A non-member cannot commit past the log end, or for an unknown topic")
-    func nonsense() async throws {
+    func invalidCommits() async throws {
         try await withClients(brokers: [1]) { cluster, clients in
             _ = try cluster.createTopic("t", replicas: [1])
             _ = try await cluster.produce(["a"], to: "t", at: 1)
@@ -119,9 +119,9 @@ struct GroupCoordinationTests {
             try await cluster.eventually("it has all") { stream.assigned?.count == 2 }
             let member = try #require(stream.member)
 
-            let place = try cluster.place(of: "g")
-            let old = try #require(try cluster.partition(place).leader)
-            cluster.elect(old == 1 ? 2 : 1, isr: [1, 2, 3], of: place)
+            let offsetsPartition = try cluster.offsetsPartition(of: "g")
+            let old = try #require(try cluster.partition(offsetsPartition).leader)
+            cluster.elect(old == 1 ? 2 : 1, isr: [1, 2, 3], of: offsetsPartition)
             try await cluster.eventually("its stream has ended") { stream.hasEnded }
             #expect(stream.error?.code == .notCoordinator)
 
@@ -149,10 +149,11 @@ struct GroupCoordinationTests {
             _ = try await cluster.produce(["a", "b"], to: "t", at: 1)
             let stream = try clients[0].join(request("g", topics: ["t"]))
             try await cluster.eventually("it has the partition") { stream.assigned?.count == 1 }
-            let place = try cluster.place(of: "g")
-            let leader = try #require(try cluster.partition(place).leader)
-            cluster.setStanding(
-                BrokerStanding(isFenced: false, silence: .seconds(9), sessionTimeout: .seconds(3)),
+            let offsetsPartition = try cluster.offsetsPartition(of: "g")
+            let leader = try #require(try cluster.partition(offsetsPartition).leader)
+            cluster.setStatus(
+                BrokerSessionStatus(
+                    isFenced: false, silence: .seconds(9), sessionTimeout: .seconds(3)),
                 of: leader)
             for offset in 1...2 as ClosedRange<Int64> {
                 let result = try await clients[1].commit(
@@ -169,14 +170,14 @@ struct GroupCoordinationTests {
             #expect(!stream.hasEnded)
 
             for other in [NodeID(1), 2, 3] where other != leader {
-                try await cluster.cut(other, leader)
+                try await cluster.block(other, leader)
             }
             try await cluster.eventually("its stream has ended") { stream.hasEnded }
             #expect(stream.error?.code == .notCoordinator)
             for other in [NodeID(1), 2, 3] where other != leader {
-                try await cluster.cut(other, leader, false)
+                try await cluster.block(other, leader, false)
             }
-            cluster.setStanding(nil, of: leader)
+            cluster.setStatus(nil, of: leader)
             try await cluster.eventually("the group is coordinated again") {
                 try await clients[0].committed(of: "t", for: "g") == 2
             }
@@ -189,12 +190,12 @@ struct GroupCoordinationTests {
             _ = try cluster.createTopic("t")
             _ = try await cluster.produce(["a", "b"], to: "t", at: 1)
             _ = try await clients[0].commit(1, of: "t", for: "g")
-            let place = try cluster.place(of: "g")
-            let leader = try #require(try cluster.partition(place).leader)
+            let offsetsPartition = try cluster.offsetsPartition(of: "g")
+            let leader = try #require(try cluster.partition(offsetsPartition).leader)
             let others = [NodeID(1), 2, 3].filter { $0 != leader }
             // Followers that cannot reach the leader do not rejoin the ISR.
-            for other in others { try await cluster.cut(other, leader) }
-            cluster.elect(leader, isr: [leader], of: place)
+            for other in others { try await cluster.block(other, leader) }
+            cluster.elect(leader, isr: [leader], of: offsetsPartition)
             let client = clients[Int(leader.rawValue) - 1]
             try await cluster.eventually("commits are refused") {
                 do {
@@ -204,7 +205,7 @@ struct GroupCoordinationTests {
                     return error.code == .coordinatorNotAvailable
                 }
             }
-            for other in others { try await cluster.cut(other, leader, false) }
+            for other in others { try await cluster.block(other, leader, false) }
             try await cluster.eventually("commits are accepted again") {
                 try await client.commit(2, of: "t", for: "g").error == ""
             }
@@ -324,10 +325,10 @@ struct GroupCoordinationTests {
             _ = try await cluster.produce(["b"], to: "t", at: 1)
             try await cluster.eventually("what comes later") { values() == ["a", "b"] }
 
-            try await cluster.cut(2, 1)
+            try await cluster.block(2, 1)
             _ = try await cluster.produce(["c"], to: "t", at: 1, acks: .leader)
             try await cluster.eventually("it is redirected") { try await waiting(at: 2) == 0 }
-            try await cluster.cut(2, 1, false)
+            try await cluster.block(2, 1, false)
             _ = try await cluster.produce(["d"], to: "t", at: 1)
             try await cluster.eventually("everything, once") { values() == ["a", "b", "c", "d"] }
             stream.cancel()
@@ -361,7 +362,7 @@ struct GroupCoordinationTests {
     }
 
     @Test("Corrupt and unknown records do not keep a coordinator from loading")
-    func damage() {
+    func corruptRecords() {
         let good = GroupRecord.offset(
             group: "g",
             CommittedOffset(
@@ -378,11 +379,11 @@ struct GroupCoordinationTests {
         batches.writeImmutableBuffer(builder.finish())
         batches.writeImmutableBuffer(batch)
         var read: [GroupRecord] = []
-        let damage = CoordinatorBatch.decode(batches) { stored throws(Failure) in
+        let corruption = CoordinatorBatch.decode(batches) { stored throws(Failure) in
             if let record = try GroupRecord(stored) { read.append(record) }
         }
         #expect(read == [good, good])
         // The record of type 99 is unknown, not corrupt.
-        #expect(damage.count == 2)
+        #expect(corruption.count == 2)
     }
 }

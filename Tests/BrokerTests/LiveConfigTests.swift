@@ -298,7 +298,7 @@ struct LiveConfigTests {
         try await ReplicaCluster.run(maxReplicaLag: .seconds(3600)) { cluster in
             let id = TopicPartition(topic: try cluster.createTopic("t"), partition: 0)
             _ = try await cluster.produce(["first"], to: "t", at: 1)
-            try await cluster.cut(3, 1)
+            try await cluster.block(3, 1)
             #expect(
                 await code {
                     try await cluster.produce(

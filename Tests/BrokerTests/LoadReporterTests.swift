@@ -15,11 +15,11 @@ import Testing
 
         var reports: [LoadReport] { state.withLock { $0.reports } }
 
-        func answer(_ responses: Result<Bool, Failure>...) {
+        func respond(_ responses: Result<Bool, Failure>...) {
             state.withLock { $0.responses += responses }
         }
 
-        func take(_ report: LoadReport) -> Result<Bool, Failure> {
+        func handle(_ report: LoadReport) -> Result<Bool, Failure> {
             state.withLock { state in
                 state.reports.append(report)
                 return state.responses.isEmpty ? .success(false) : state.responses.removeFirst()
@@ -39,7 +39,7 @@ import Testing
             let controller = Controller()
             let manager = try cluster.manager(1)
             let reporter = LoadReporter(replicas: manager, interval: .milliseconds(50)) {
-                $1(controller.take($0))
+                $1(controller.handle($0))
             }
             try await manager.controlLoop.submit { reporter.start() }.get()
             try await body(cluster, controller, topic)
@@ -47,7 +47,7 @@ import Testing
         }
     }
 
-    @Test func whatClientsDoIsToldAndIdlePartitionsAreLeftAlone() async throws {
+    @Test func onlyActivePartitionsAreReported() async throws {
         try await withReporter { cluster, controller, topic in
             let used = TopicPartition(topic: topic, partition: 3)
             // Small changes are not reported, so a report between two writes may be the last one.
@@ -73,16 +73,16 @@ import Testing
         }
     }
 
-    @Test func everythingIsToldAgainToAControllerThatMayNotKnowIt() async throws {
+    @Test func aFullReportFollowsAFailureOrARequestForOne() async throws {
         try await withReporter { cluster, controller, topic in
             _ = try await cluster.produce(["a"], to: "t", at: 1)
             let id = TopicPartition(topic: topic, partition: 0)
             try await cluster.eventually("the load is reported") { controller.load(of: id) != nil }
-            for answer in [.failure(Failure(.notController, "")), .success(true)]
+            for response in [.failure(Failure(.notController, "")), .success(true)]
                 as [Result<Bool, Failure>]
             {
                 let count = controller.reports.count
-                controller.answer(answer)
+                controller.respond(response)
                 try await cluster.eventually("a full report is sent") {
                     controller.reports.dropFirst(count).contains {
                         $0.isComplete && $0.partitions.map(\.id) == [id]
@@ -101,12 +101,12 @@ import Testing
             meter.count(bytesIn: 1_000, bytesOut: 0, now: now)
             meter.count(bytesIn: 0, bytesOut: 500, now: now)
             guard second % 5 == 0 else { continue }
-            meter.look(now: now, atLeast: .seconds(2))
+            meter.sample(now: now, atLeast: .seconds(2))
             #expect(meter.rates == PartitionLoad(bytesIn: 1_000, bytesOut: 500, requests: 2))
         }
         for _ in 0..<12 {
             now = now + .seconds(5)
-            meter.look(now: now, atLeast: .seconds(2))
+            meter.sample(now: now, atLeast: .seconds(2))
         }
         // A minute later.
         #expect((300...450).contains(meter.rates?.bytesIn ?? 0))

@@ -21,9 +21,10 @@ struct MonitoringTests {
     }
 
     @Test func aBrokerMayStopWhileEnoughOthersAreInSync() throws {
-        #expect(try image(isr: [1, 2, 3], leader: 1).safetyOfStop(of: 1) == .good)
-        #expect(try image(isr: [2, 3], leader: 2).safetyOfStop(of: 1) == .good)
-        guard case .bad(let reason) = try image(isr: [1, 2], leader: 1).safetyOfStop(of: 1) else {
+        #expect(try image(isr: [1, 2, 3], leader: 1).safetyOfStop(of: 1) == .healthy)
+        #expect(try image(isr: [2, 3], leader: 2).safetyOfStop(of: 1) == .healthy)
+        guard case .unhealthy(let reason) = try image(isr: [1, 2], leader: 1).safetyOfStop(of: 1)
+        else {
             Issue.record("min ISR is 2, so broker 1 must not be safe to stop")
             return
         }
@@ -37,20 +38,20 @@ struct MonitoringTests {
                 id: id, incarnation: .random(), epoch: 9, host: "h", port: 1, fenced: false)
             try image.apply(.registerBroker(broker), at: image.nextOffset)
         }
-        #expect(image.safetyOfStop(of: 1, ready: [2: 9, 3: 9]) == .good)
-        #expect(image.safetyOfStop(of: 1, ready: [1: 9, 2: 9]) != .good)
+        #expect(image.safetyOfStop(of: 1, ready: [2: 9, 3: 9]) == .healthy)
+        #expect(image.safetyOfStop(of: 1, ready: [1: 9, 2: 9]) != .healthy)
         // Broker 3 was ready before its restart.
-        #expect(image.safetyOfStop(of: 1, ready: [1: 9, 2: 9, 3: 4]) != .good)
+        #expect(image.safetyOfStop(of: 1, ready: [1: 9, 2: 9, 3: 4]) != .healthy)
     }
 
-    @Test func copiesAreStalledWhenNoneOfThemComesCloser() {
+    @Test func copiesAreStalledWhenNoLagDecreases() {
         let (first, second) = (
             TopicPartition(topic: .zero, partition: 0), TopicPartition(topic: .zero, partition: 1)
         )
-        var copies = StalledCopies()
+        var copies = StalledReassignments()
         var now = MonotonicTime.zero
-        func stalled(after lags: StalledCopies.Lags) -> [NodeID] {
-            now = now + StalledCopies.timeout
+        func stalled(after lags: StalledReassignments.Lags) -> [NodeID] {
+            now = now + StalledReassignments.timeout
             copies.update(lags, now: now)
             return copies.stalled(now: now).map(\.broker)
         }
@@ -60,50 +61,50 @@ struct MonitoringTests {
         #expect(stalled(after: [4: [second: 99]]) == [4])
     }
 
-    @Test func whereNobodyIsInSyncEveryReplicaIsNeeded() throws {
-        #expect(try image(isr: [], leader: nil).safetyOfStop(of: 3) != .good)
-        #expect(try image(isr: [], leader: nil).safetyOfStop(of: 4) == .good)
+    @Test func withAnEmptyISRNoReplicaIsSafeToStop() throws {
+        #expect(try image(isr: [], leader: nil).safetyOfStop(of: 3) != .healthy)
+        #expect(try image(isr: [], leader: nil).safetyOfStop(of: 4) == .healthy)
     }
 
-    @Test func partitionsThatLackSomethingAreCounted() throws {
+    @Test func unhealthyPartitionsAreCounted() throws {
         let one = ClusterHealth(try image(isr: [2], leader: 2))
         #expect(one.partitions == 1 && one.underReplicated == 1)
         #expect(one.underMinISR == 1 && one.offline == 0)
         #expect(ClusterHealth(try image(isr: [], leader: nil)).offline == 1)
     }
 
-    @Test func aDiskIsFullWhenItsRoomIsUsedUpAtTheRateOfLate() throws {
+    @Test func timeUntilFullFollowsTheRecentFillRate() throws {
         func time(_ second: Int) -> MonotonicTime {
             MonotonicTime(nanoseconds: Int64(second) * 1_000_000_000)
         }
-        var forecast = FillForecast()
+        var forecast = DiskFullForecast()
         var free: Int64 = 1_000_000_000
         for second in stride(from: 0, through: 1_200, by: 5) {
             free -= 1_000_000
-            forecast.see(free: free, now: time(second))
+            forecast.record(free: free, now: time(second))
             if second < 60 { #expect(forecast.timeUntilFull == nil) }
         }
         let left = try #require(forecast.timeUntilFull)
         // 200 kB a second.
         #expect(abs(left.components.seconds - free / 200_000) < 60)
         for second in stride(from: 1_205, through: 20_000, by: 5) {
-            forecast.see(free: free, now: time(second))
+            forecast.record(free: free, now: time(second))
         }
         free += 1_000_000_000
-        forecast.see(free: free, now: time(20_005))
+        forecast.record(free: free, now: time(20_005))
         #expect(forecast.timeUntilFull == nil)
     }
 
-    @Test func topicsBeyondTheLimitCountTogetherForGood() {
-        let names = MeasuredNames(limit: 1)
+    @Test func topicsBeyondTheLimitShareOneLabel() {
+        let names = MetricLabelLimiter(limit: 1)
         #expect(names.label(of: "a") == "a")
-        #expect(names.label(of: "b") == MeasuredNames.others)
+        #expect(names.label(of: "b") == MetricLabelLimiter.others)
         #expect(names.label(of: "a") == "a")
         names.forget("a")
         #expect(names.label(of: "c") == "c")
     }
 
-    @Test func aChangeOfLevelsIsSeenByThoseWhoLogAlready() {
+    @Test func existingLoggersSeeLevelChanges() {
         let thresholds = LogThresholds(.init(.warning, [.replicas: .trace]))
         #expect(thresholds.level(of: nil) == .warning)
         #expect(thresholds.level(of: .replicas) == .trace)

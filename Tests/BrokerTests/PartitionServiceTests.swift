@@ -16,17 +16,17 @@ import Transactions
 @Suite struct PartitionServiceTests {
     /// Fakes the other brokers: responds immediately, and records each request.
     private final class Peers: LeaderPeers {
-        let asked = Mutex<[String]>([])
+        let requests = Mutex<[String]>([])
 
-        private func note(_ name: String, _ leader: BrokerRegistration) {
-            asked.withLock { $0.append("\(name) at \(leader.id)") }
+        private func track(_ name: String, _ leader: BrokerRegistration) {
+            requests.withLock { $0.append("\(name) at \(leader.id)") }
         }
 
         func enlist(
             _ entry: TransactionGate.Entry, adds: Bool, at coordinator: BrokerRegistration,
             _ call: ServiceCall<Int64>
         ) {
-            note("enlist", coordinator)
+            track("enlist", coordinator)
             call.succeed(1)
         }
 
@@ -34,7 +34,7 @@ import Transactions
             _ marker: Marker, in leaderEpoch: LeaderEpoch, at broker: BrokerRegistration,
             _ call: ServiceCall<Void>
         ) {
-            note("write marker", broker)
+            track("write marker", broker)
             call.succeed(())
         }
 
@@ -42,7 +42,7 @@ import Transactions
             _ request: ProducersRequest, at leader: BrokerRegistration,
             _ call: ServiceCall<[ProducersRequest.Producer]>
         ) {
-            note("describe producers", leader)
+            track("describe producers", leader)
             call.succeed([])
         }
 
@@ -50,7 +50,7 @@ import Transactions
             _ request: ProduceRequest, at leader: BrokerRegistration,
             _ call: ServiceCall<ProduceOutcome>
         ) {
-            note("produce", leader)
+            track("produce", leader)
             call.succeed(ProduceOutcome(baseOffset: 70, count: 1))
         }
 
@@ -58,7 +58,7 @@ import Transactions
             _ request: SearchRequest, at leader: BrokerRegistration,
             _ call: ServiceCall<SearchOutcome>
         ) {
-            note("search", leader)
+            track("search", leader)
             call.succeed(SearchOutcome(endOffset: 0))
         }
 
@@ -66,7 +66,7 @@ import Transactions
             _ request: FetchRecordsRequest, at leader: BrokerRegistration,
             _ call: ServiceCall<FetchOutcome>
         ) {
-            note("fetch", leader)
+            track("fetch", leader)
             call.fail(Failure(.offsetOutOfRange, "it said so"))
         }
 
@@ -74,7 +74,7 @@ import Transactions
             _ request: OffsetRequest, at leader: BrokerRegistration,
             _ call: ServiceCall<OffsetOutcome>
         ) {
-            note("find offset", leader)
+            track("find offset", leader)
             call.succeed(OffsetOutcome(offset: 71, leaderEpoch: 3))
         }
 
@@ -82,7 +82,7 @@ import Transactions
             _ request: DeleteRecordsRequest, at leader: BrokerRegistration,
             _ call: ServiceCall<Offset>
         ) {
-            note("delete records", leader)
+            track("delete records", leader)
             call.succeed(72)
         }
     }
@@ -92,16 +92,16 @@ import Transactions
         let peers: Peers
         let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
 
-        func ask<Request: PartitionRequest>(
-            _ request: Request, mayBePassedOn: Bool = true
-        ) async -> Result<Request.Answer, Failure> {
+        func perform<Request: PartitionRequest>(
+            _ request: Request, mayBeForwarded: Bool = true
+        ) async -> Result<Request.Response, Failure> {
             await withCheckedContinuation { continuation in
                 eventLoop.execute {
                     service.perform(
                         request,
                         ServiceCall(
                             from: ServiceCallTests.caller, on: eventLoop,
-                            mayBePassedOn: mayBePassedOn
+                            mayBeForwarded: mayBeForwarded
                         ) { continuation.resume(returning: $0) })
                 }
             }
@@ -149,88 +149,89 @@ import Transactions
                     service: PartitionService(
                         local: 1, metadata: metadata, replicas: try cluster.manager(1),
                         peers: peers, maxFetchBytes: 1 << 20,
-                        standing: {
-                            BrokerStanding(
+                        brokerStatus: {
+                            BrokerSessionStatus(
                                 isFenced: isFenced, silence: .zero, sessionTimeout: .seconds(9))
                         }),
                     peers: peers))
         }
     }
 
-    private typealias Answers = Result<[Result<OffsetOutcome, Failure>], Failure>
+    private typealias Responses = Result<[Result<OffsetOutcome, Failure>], Failure>
 
     private func latest(_ topic: String, _ partition: Int32 = 0) -> OffsetRequest {
         OffsetRequest(
             partition: PartitionName(topic: topic, partition: partition), query: .latest)
     }
 
-    @Test func whatThisBrokerLeadsIsServedHere() async throws {
+    @Test func leaderServesLocally() async throws {
         try await withBroker { broker in
-            let answer = try await broker.ask(latest("t")).get()
-            #expect(answer.offset == 2)
+            let response = try await broker.perform(latest("t")).get()
+            #expect(response.offset == 2)
             var request = latest("t")
             request.query = .record(at: 1)
-            let record = try await broker.ask(request).get()
+            let record = try await broker.perform(request).get()
             #expect(record.offset == 1)
             #expect(record.timestamp != nil)
             let fetch = FetchRecordsRequest(
                 partition: PartitionName(topic: "t", partition: 0), offset: 1)
-            let fetched = try await broker.ask(fetch).get()
+            let fetched = try await broker.perform(fetch).get()
             #expect(fetched.end == 2)
-            #expect(broker.peers.asked.withLock { $0 } == [])
+            #expect(broker.peers.requests.withLock { $0 } == [])
         }
     }
 
-    @Test func whatAnotherBrokerLeadsIsPassedOnToIt() async throws {
+    @Test func nonLeaderForwardsToTheLeader() async throws {
         try await withBroker { broker in
             let far = PartitionName(topic: "far", partition: 0)
-            let answer = try await broker.ask(latest("far")).get()
-            #expect(answer.offset == 71)
-            let produced = try await broker.ask(
+            let response = try await broker.perform(latest("far")).get()
+            #expect(response.offset == 71)
+            let produced = try await broker.perform(
                 ProduceRequest(partition: far, batches: ByteBuffer())
             ).get()
             #expect(produced.baseOffset == 70)
-            let deleted = try await broker.ask(
+            let deleted = try await broker.perform(
                 DeleteRecordsRequest(partition: far, before: 1, timeout: .seconds(1))
             ).get()
             #expect(deleted == 72)
-            let fetched = await broker.ask(FetchRecordsRequest(partition: far, offset: 0))
+            let fetched = await broker.perform(FetchRecordsRequest(partition: far, offset: 0))
             #expect(throws: Failure(.offsetOutOfRange, "it said so")) { try fetched.get() }
             #expect(
-                broker.peers.asked.withLock { $0 } == [
+                broker.peers.requests.withLock { $0 } == [
                     "find offset at 2", "produce at 2", "delete records at 2", "fetch at 2",
                 ])
         }
     }
 
-    @Test func readersOfReplicasAreServedByAnyThatHasOneAndElseByTheLeader() async throws {
+    @Test func followerFetchIsForwardedOnlyWithoutALocalReplica() async throws {
         try await withBroker { broker in
             for topic in ["far", "elsewhere"] {
                 let partition = PartitionName(topic: topic, partition: 0)
                 var request = FetchRecordsRequest(partition: partition, offset: 0)
                 request.fromReplica = true
-                let answer = await broker.ask(request)
+                let response = await broker.perform(request)
                 // This broker is a replica of `far`, but has not opened it yet.
                 let code: ErrorCode = topic == "far" ? .leaderNotAvailable : .offsetOutOfRange
-                #expect(answer.failure?.code == code)
+                #expect(response.failure?.code == code)
             }
-            #expect(broker.peers.asked.withLock { $0 } == ["fetch at 2"])
+            #expect(broker.peers.requests.withLock { $0 } == ["fetch at 2"])
         }
     }
 
-    @Test func requestsToManyPartitionsAreAnsweredTogether() async throws {
+    @Test func requestsToManyPartitionsGetOneResponse() async throws {
         try await withBroker { broker in
-            let answers = await withCheckedContinuation {
-                (continuation: CheckedContinuation<Answers, Never>) in
+            let responses = await withCheckedContinuation {
+                (continuation: CheckedContinuation<Responses, Never>) in
                 broker.eventLoop.execute {
                     broker.service.performAll(
                         ["t", "none", "far"].map { latest($0) },
                         ServiceCall(
-                            from: ServiceCallTests.caller, on: broker.eventLoop, mayBePassedOn: true
+                            from: ServiceCallTests.caller, on: broker.eventLoop,
+                            mayBeForwarded: true
                         ) { continuation.resume(returning: $0) })
                 }
             }
-            let offsets = try answers.get().map { try? $0.get().offset }
+            let offsets = try responses.get().map { try? $0.get().offset }
             #expect(offsets == [2, nil, 71])
         }
     }
@@ -238,29 +239,29 @@ import Transactions
     @Test func clientsChangeNothingInInternalTopics() async throws {
         try await withBroker { broker in
             let partition = PartitionName(topic: InternalTopics.consumerOffsets, partition: 0)
-            let produced = await broker.ask(
+            let produced = await broker.perform(
                 ProduceRequest(partition: partition, batches: ByteBuffer()))
-            let deleted = await broker.ask(
+            let deleted = await broker.perform(
                 DeleteRecordsRequest(partition: partition, before: 1, timeout: .seconds(1)))
-            for refusal in [produced.failure, deleted.failure] {
-                #expect(refusal?.code == .invalidTopicException)
+            for rejection in [produced.failure, deleted.failure] {
+                #expect(rejection?.code == .invalidTopicException)
             }
         }
     }
 
-    @Test func callersThatLookForLeadersThemselvesHearWhoLeads() async throws {
+    @Test func unforwardableCallFailsWithTheCurrentLeader() async throws {
         try await withBroker { broker in
-            let answer = await broker.ask(latest("far"), mayBePassedOn: false)
-            let refusal = Failure(
+            let response = await broker.perform(latest("far"), mayBeForwarded: false)
+            let rejection = Failure(
                 .notLeaderOrFollower,
                 "broker 2 at two:9 leads far-0; refresh the metadata and retry there",
                 currentLeader: CurrentLeader(
                     id: 2, epoch: 0, host: "two", port: 9, topic: TopicID(high: 0, low: 2)))
-            #expect(throws: refusal) { try answer.get() }
-            #expect(throws: refusal) {
+            #expect(throws: rejection) { try response.get() }
+            #expect(throws: rejection) {
                 try broker.service.replica(for: latest("far"), of: ServiceCallTests.caller)
             }
-            #expect(broker.peers.asked.withLock { $0 } == [])
+            #expect(broker.peers.requests.withLock { $0 } == [])
         }
     }
 
@@ -269,11 +270,11 @@ import Transactions
             ("none", 0, .unknownTopicOrPartition), ("t", 1, .unknownTopicOrPartition),
             ("t", -1, .unknownTopicOrPartition), ("lost", 0, .leaderNotAvailable),
         ] as [(String, Int32, ErrorCode)])
-    func partitionsThatNobodyLeads(
+    func unknownAndLeaderlessPartitions(
         _ topic: String, _ partition: Int32, _ code: ErrorCode
     ) async throws {
         try await withBroker { broker in
-            guard case .failure(let error) = await broker.ask(latest(topic, partition)) else {
+            guard case .failure(let error) = await broker.perform(latest(topic, partition)) else {
                 Issue.record("the request succeeded")
                 return
             }
@@ -281,9 +282,9 @@ import Transactions
         }
     }
 
-    @Test func fencedBrokersLetNobodyRead() async throws {
+    @Test func fencedBrokerRejectsReads() async throws {
         try await withBroker(isFenced: true) { broker in
-            guard case .failure(let error) = await broker.ask(latest("t")) else {
+            guard case .failure(let error) = await broker.perform(latest("t")) else {
                 Issue.record("the request succeeded")
                 return
             }

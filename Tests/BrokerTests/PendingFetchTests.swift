@@ -15,14 +15,14 @@ import Testing
     let owner = ObjectIdentifier(PendingFetchTests.self)
 
     /// Records the response to one fetch.
-    final class Answer: Sendable {
+    final class RecordedResponse: Sendable {
         private struct State {
             var outcome: Result<FetchOutcome, Failure>?
             var count = 0
         }
         private let state = Mutex(State())
 
-        func take(_ outcome: Result<FetchOutcome, Failure>) {
+        func record(_ outcome: Result<FetchOutcome, Failure>) {
             state.withLock { state in
                 state.outcome = outcome
                 state.count += 1
@@ -31,7 +31,7 @@ import Testing
 
         var outcome: Result<FetchOutcome, Failure>? { state.withLock { $0.outcome } }
         var count: Int { state.withLock { $0.count } }
-        var refusal: ErrorCode? { outcome?.failure?.code }
+        var errorCode: ErrorCode? { outcome?.failure?.code }
     }
 
     private func withReplica(
@@ -47,22 +47,22 @@ import Testing
 
     func start(
         _ replica: Replica, from offset: Int64, minBytes: Int = 1, maxBytes: Int = 1 << 20,
-        maxWait: Duration = .seconds(300), epoch: Int32? = nil, lastReadEpoch: Int32? = nil,
+        maxWait: Duration = .seconds(300), epoch: Int32? = nil, lastFetchedEpoch: Int32? = nil,
         fromReplica: Bool = false, minHighWatermark: Int64? = nil,
-        standing: @escaping @Sendable () -> BrokerStanding = { BrokerStanding() }
-    ) async throws -> (fetch: PendingFetch, answer: Answer) {
+        brokerStatus: @escaping @Sendable () -> BrokerSessionStatus = { BrokerSessionStatus() }
+    ) async throws -> (fetch: PendingFetch, answer: RecordedResponse) {
         let request = FetchRecordsRequest(
             partition: PartitionName(topic: "t", partition: 0), offset: Offset(offset),
             minBytes: minBytes, maxWait: maxWait,
             currentLeaderEpoch: epoch.map { LeaderEpoch($0) },
-            lastReadEpoch: lastReadEpoch.map { LeaderEpoch($0) }, fromReplica: fromReplica,
+            lastFetchedEpoch: lastFetchedEpoch.map { LeaderEpoch($0) }, fromReplica: fromReplica,
             minHighWatermark: minHighWatermark.map { Offset($0) })
-        let answer = Answer()
+        let response = RecordedResponse()
         let fetch = PendingFetch(
-            request, from: replica, maxBytes: maxBytes, owner: owner, standing: standing
-        ) { answer.take($0) }
+            request, from: replica, maxBytes: maxBytes, owner: owner, brokerStatus: brokerStatus
+        ) { response.record($0) }
         try await replica.eventLoop.submit { fetch.start() }.get()
-        return (fetch, answer)
+        return (fetch, response)
     }
 
     func readers(_ replica: Replica) async throws -> Int {
@@ -71,17 +71,17 @@ import Testing
         }.get()
     }
 
-    @Test func whatIsThereIsAnsweredAtOnce() async throws {
+    @Test func availableRecordsAreReturnedImmediately() async throws {
         try await withReplica { _, replica in
-            let (_, answer) = try await start(replica, from: 0)
-            let outcome = try #require(answer.outcome).get()
+            let (_, response) = try await start(replica, from: 0)
+            let outcome = try #require(response.outcome).get()
             #expect(outcome.highWatermark == 1 && outcome.batches.readableBytes > 0)
             #expect(outcome.end == 1)
         }
     }
 
     @Test("P20: a consumer whose last records were truncated gets an error, not other records")
-    func truncationIsTold() async throws {
+    func truncationIsReported() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             let id = TopicPartition(
                 topic: try cluster.createTopic("t", replicas: [1]), partition: 0)
@@ -97,9 +97,9 @@ import Testing
             for (offset, epoch, isThere) in [
                 (1, before, true), (2, before + 1, true), (2, before, false),
             ] {
-                let (_, answer) = try await start(
-                    replica, from: Int64(offset), lastReadEpoch: epoch)
-                switch try #require(answer.outcome) {
+                let (_, response) = try await start(
+                    replica, from: Int64(offset), lastFetchedEpoch: epoch)
+                switch try #require(response.outcome) {
                 case .success(let outcome): #expect(isThere && outcome.end == 3)
                 case .failure(let error): #expect(!isThere && error.code == .offsetOutOfRange)
                 }
@@ -107,28 +107,28 @@ import Testing
         }
     }
 
-    @Test func recordsThatComeWakeTheFetch() async throws {
+    @Test func newRecordsWakeTheFetch() async throws {
         try await withReplica { cluster, replica in
-            let (_, answer) = try await start(replica, from: 1)
-            #expect(answer.outcome == nil)
+            let (_, response) = try await start(replica, from: 1)
+            #expect(response.outcome == nil)
             #expect(try await readers(replica) == 1)
             _ = try await cluster.produce(["second"], to: "t", at: 1)
-            try await cluster.eventually("the fetch completes") { answer.count == 1 }
-            #expect(try answer.outcome?.get().end == 2)
+            try await cluster.eventually("the fetch completes") { response.count == 1 }
+            #expect(try response.outcome?.get().end == 2)
             #expect(try await readers(replica) == 0)
         }
     }
 
     @Test func fetchWaitsUntilEnoughBytesAreThere() async throws {
         try await withReplica { cluster, replica in
-            let (_, answer) = try await start(replica, from: 0, minBytes: 200)
-            #expect(answer.outcome == nil)
+            let (_, response) = try await start(replica, from: 0, minBytes: 200)
+            #expect(response.outcome == nil)
             // Each batch is some 70 bytes.
             _ = try await cluster.produce(["second"], to: "t", at: 1)
-            #expect(answer.outcome == nil)
+            #expect(response.outcome == nil)
             for number in 0..<5 { _ = try await cluster.produce(["\(number)"], to: "t", at: 1) }
-            try await cluster.eventually("the fetch completes") { answer.count == 1 }
-            #expect(try #require(try answer.outcome?.get()).batches.readableBytes >= 200)
+            try await cluster.eventually("the fetch completes") { response.count == 1 }
+            #expect(try #require(try response.outcome?.get()).batches.readableBytes >= 200)
         }
     }
 
@@ -136,14 +136,14 @@ import Testing
     func moreThanFits() async throws {
         try await withReplica { cluster, replica in
             for number in 0..<5 { _ = try await cluster.produce(["\(number)"], to: "t", at: 1) }
-            let (_, answer) = try await start(replica, from: 0, minBytes: 150, maxBytes: 150)
-            let outcome = try #require(answer.outcome).get()
+            let (_, response) = try await start(replica, from: 0, minBytes: 150, maxBytes: 150)
+            let outcome = try #require(response.outcome).get()
             #expect(outcome.batches.readableBytes < 150)
             #expect(try #require(outcome.end) < outcome.highWatermark)
         }
     }
 
-    @Test func timeThatIsUpIsAnsweredWithWhatThereIs() async throws {
+    @Test func expiredFetchReturnsTheAvailableRecords() async throws {
         try await withReplica { cluster, replica in
             let (_, now) = try await start(replica, from: 1, maxWait: .zero)
             #expect(try #require(now.outcome).get().batches.readableBytes == 0)
@@ -158,43 +158,43 @@ import Testing
     @Test(
         "A waiting fetch completes soon after the broker loses its controller or is fenced"
     )
-    func brokerThatMayLeadNoLonger() async throws {
+    func staleOrFencedBroker() async throws {
         try await withReplica { cluster, replica in
-            let standing = Mutex(BrokerStanding())
+            let brokerStatus = Mutex(BrokerSessionStatus())
             for isFenced in [false, true] {
-                let (_, answer) = try await start(
-                    replica, from: 1, standing: { standing.withLock { $0 } })
-                #expect(answer.outcome == nil)
-                standing.withLock { standing in
-                    standing.unconfirmedTime = .seconds(7)
-                    standing.isFenced = isFenced
+                let (_, response) = try await start(
+                    replica, from: 1, brokerStatus: { brokerStatus.withLock { $0 } })
+                #expect(response.outcome == nil)
+                brokerStatus.withLock { brokerStatus in
+                    brokerStatus.staleness = .seconds(7)
+                    brokerStatus.isFenced = isFenced
                 }
-                try await cluster.eventually("the fetch completes") { answer.count == 1 }
-                switch try #require(answer.outcome) {
+                try await cluster.eventually("the fetch completes") { response.count == 1 }
+                switch try #require(response.outcome) {
                 case .success(let outcome):
-                    #expect(!isFenced && outcome.unconfirmedMilliseconds == 7_000)
+                    #expect(!isFenced && outcome.stalenessMilliseconds == 7_000)
                 case .failure(let error):
                     #expect(isFenced && error.code == .notLeaderOrFollower)
                 }
-                standing.withLock { $0 = BrokerStanding() }
+                brokerStatus.withLock { $0 = BrokerSessionStatus() }
             }
         }
     }
 
-    @Test func fetchThatIsGivenUpIsNeverAnswered() async throws {
+    @Test func cancelledFetchNeverCompletes() async throws {
         try await withReplica { cluster, replica in
-            let (fetch, answer) = try await start(replica, from: 1)
+            let (fetch, response) = try await start(replica, from: 1)
             try await replica.eventLoop.submit { fetch.cancel() }.get()
             #expect(try await readers(replica) == 0)
             _ = try await cluster.produce(["second"], to: "t", at: 1)
-            #expect(answer.count == 0)
+            #expect(response.count == 0)
             // Cancelled before it started.
             let request = FetchRecordsRequest(
                 partition: PartitionName(topic: "t", partition: 0), offset: 0,
                 maxWait: .milliseconds(1))
-            let early = Answer()
+            let early = RecordedResponse()
             let never = PendingFetch(request, from: replica, maxBytes: 100, owner: owner) {
-                early.take($0)
+                early.record($0)
             }
             try await replica.eventLoop.submit {
                 never.cancel()
@@ -204,17 +204,17 @@ import Testing
         }
     }
 
-    @Test func leaderThatIsReplacedSaysSo() async throws {
+    @Test func replacedLeaderFailsTheFetch() async throws {
         try await ReplicaCluster.run { cluster in
             let id = TopicPartition(topic: try cluster.createTopic("t"), partition: 0)
             _ = try await cluster.produce(["first"], to: "t", at: 1)
             let replica = try #require(try cluster.manager(1).replica(topic: "t", partition: 0))
-            let (_, answer) = try await start(replica, from: 1)
-            #expect(answer.outcome == nil)
+            let (_, response) = try await start(replica, from: 1)
+            #expect(response.outcome == nil)
             cluster.elect(2, isr: [1, 2, 3], of: id)
-            try await cluster.eventually("the fetch completes") { answer.count == 1 }
-            #expect(throws: Failure.self) { try answer.outcome?.get() }
-            guard case .failure(let error)? = answer.outcome else { return }
+            try await cluster.eventually("the fetch completes") { response.count == 1 }
+            #expect(throws: Failure.self) { try response.outcome?.get() }
+            guard case .failure(let error)? = response.outcome else { return }
             #expect(error.code == .notLeaderOrFollower)
         }
     }
@@ -222,10 +222,10 @@ import Testing
     @Test(
         arguments: [(5, 0, ErrorCode.offsetOutOfRange), (0, 7, .unknownLeaderEpoch)]
             as [(Int64, Int32, ErrorCode)])
-    func refusals(_ offset: Int64, _ epoch: Int32, _ code: ErrorCode) async throws {
+    func invalidFetches(_ offset: Int64, _ epoch: Int32, _ code: ErrorCode) async throws {
         try await withReplica { _, replica in
-            let (_, answer) = try await start(replica, from: offset, epoch: epoch)
-            guard case .failure(let error)? = answer.outcome else {
+            let (_, response) = try await start(replica, from: offset, epoch: epoch)
+            guard case .failure(let error)? = response.outcome else {
                 Issue.record("the fetch was not rejected")
                 return
             }

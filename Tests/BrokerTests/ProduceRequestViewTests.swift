@@ -21,7 +21,7 @@ struct ProduceRequestViewTests {
             .map { String(buffer: $0) }
     }
 
-    private func complaint(_ json: String) -> String {
+    private func errorMessage(_ json: String) -> String {
         do {
             _ = try read(json)
             return "none"
@@ -61,23 +61,23 @@ struct ProduceRequestViewTests {
         #expect(try ProduceRequestView(json: ByteBuffer()).records.isEmpty)
     }
 
-    @Test func whatIsWrongIsNamedWithItsPlaceAndTheRightForm() {
-        let plain = complaint(#"{"topic": "t", "records": [{"value": "hello"}]}"#)
+    @Test func errorsNameTheFieldAndTheExpectedFormat() {
+        let plain = errorMessage(#"{"topic": "t", "records": [{"value": "hello"}]}"#)
         #expect(plain.contains("records[0].value") && plain.contains(#"{"text": "hello"}"#))
-        let number = complaint(#"{"records": [{}, {"key": 12}]}"#)
+        let number = errorMessage(#"{"records": [{}, {"key": 12}]}"#)
         #expect(number.contains("records[1].key") && number.contains(#"{"json": 12}"#))
-        #expect(complaint(#"{"records": [{"valeu": {}}]}"#).contains(#""valeu" in records[0]"#))
-        #expect(complaint(#"{"records": [{"value": {}}]}"#).contains("records[0].value"))
+        #expect(errorMessage(#"{"records": [{"valeu": {}}]}"#).contains(#""valeu" in records[0]"#))
+        #expect(errorMessage(#"{"records": [{"value": {}}]}"#).contains("records[0].value"))
         #expect(
-            complaint(#"{"partition": "x"}"#).contains(#"`partition` has to be a whole number"#))
-        #expect(complaint(#"{"partition": 1.5}"#).contains("not 1.5"))
-        #expect(complaint(#"{"acks": "all"}"#).contains("ACKS_ALL"))
-        #expect(complaint(#"{"records": {}}"#).contains("`records` has to be an array"))
-        #expect(complaint(#"{"records": [{"value": {"bytes": "?"}}]}"#).contains("base64"))
+            errorMessage(#"{"partition": "x"}"#).contains(#"`partition` has to be a whole number"#))
+        #expect(errorMessage(#"{"partition": 1.5}"#).contains("not 1.5"))
+        #expect(errorMessage(#"{"acks": "all"}"#).contains("ACKS_ALL"))
+        #expect(errorMessage(#"{"records": {}}"#).contains("`records` has to be an array"))
+        #expect(errorMessage(#"{"records": [{"value": {"bytes": "?"}}]}"#).contains("base64"))
         #expect(
-            complaint(#"{"records": [{"value": {"text": "a", "json": 1}}]}"#).contains(
+            errorMessage(#"{"records": [{"value": {"text": "a", "json": 1}}]}"#).contains(
                 "more than one"))
-        #expect(complaint("[]").contains("the request"))
+        #expect(errorMessage("[]").contains("the request"))
     }
 
     @Test func recordsAndHeadersAreBounded() throws {
@@ -86,14 +86,14 @@ struct ProduceRequestViewTests {
             "{\"records\": [" + Array(repeating: "{}", count: count).joined(separator: ",") + "]}"
         }
         #expect(try read(records(limit)).records.count == limit)
-        #expect(complaint(records(limit + 1)).contains("RECORD_LIST_TOO_LARGE"))
+        #expect(errorMessage(records(limit + 1)).contains("RECORD_LIST_TOO_LARGE"))
         let empty = ByteBuffer(repeating: 0, count: 0)
         var request = ByteBuffer()
         for _ in 0...limit { request.writeProtobufHead(5, length: empty.readableBytes) }
         #expect(throws: Failure.self) { try ProduceRequestView(protobuf: request) }
     }
 
-    @Test func protobufValuesBecomeTheTextThatSaysTheSame() throws {
+    @Test func protobufValuesBecomeEquivalentJSON() throws {
         var value = Google_Protobuf_Value()
         value.listValue.values = [
             12, 0.5, "a\"b\n", true, nil, .init(numberValue: -1e300), .init(stringValue: "é"),

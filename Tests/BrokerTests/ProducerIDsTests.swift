@@ -5,7 +5,7 @@ import Testing
 
 struct ProducerIDsTests {
     /// After a fatal error, a producer would disable idempotence and could write duplicates.
-    @Test func aBrokerThatIsNotRegisteredYetIsAskedAgain() async throws {
+    @Test func unregisteredBrokerReturnsARetriableError() async throws {
         let ids = ProducerIDs {
             throw Failure(.staleBrokerEpoch, "broker 1 is not registered with epoch -1")
         }

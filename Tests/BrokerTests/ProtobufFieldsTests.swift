@@ -30,7 +30,7 @@ import Testing
         #expect(Array(view.recordBatches.readableBytesView) == Array(request.recordBatches))
     }
 
-    @Test func readableRecordsAreNoCompactRequest() throws {
+    @Test func aRequestWithRecordsIsNotCompact() throws {
         var request = WireProduceRequest()
         request.topic = "packages"
         request.records = [WireRecord()]
@@ -38,11 +38,11 @@ import Testing
         #expect(ProduceRequestView(compact: ByteBuffer(bytes: bytes)) == nil)
     }
 
-    @Test func aCutRequestIsMalformed() throws {
+    @Test func aTruncatedRequestIsMalformed() throws {
         let (_, bytes) = try request()
         for length in 1..<bytes.readableBytes {
-            guard let cut = bytes.getSlice(at: 0, length: length) else { continue }
-            if let view = ProduceRequestView(compact: cut) {
+            guard let truncated = bytes.getSlice(at: 0, length: length) else { continue }
+            if let view = ProduceRequestView(compact: truncated) {
                 // Truncated between two fields, so no field is partial.
                 #expect(view.recordBatches.readableBytes == 0)
             }
@@ -60,12 +60,12 @@ import Testing
         _ = ProduceRequestView(compact: bytes)
     }
 
-    @Test func theHeadOfAFetchAnswerIsWhatProtobufWouldWrite() throws {
+    @Test func theFetchResponseHeaderIsValidProtobuf() throws {
         let batches = ByteBuffer(repeating: 7, count: 300)
-        let pieces = FetchOutcome(
+        let buffers = FetchOutcome(
             batches: batches, highWatermark: 12, logStartOffset: 0, leaderEpoch: 4
-        ).pieces
-        let joined = pieces.flatMap { Array($0.readableBytesView) }
+        ).buffers
+        let joined = buffers.flatMap { Array($0.readableBytesView) }
         let response = try WireFetchResponse(serializedBytes: joined)
         #expect(response.highWatermark == 12)
         #expect(response.logStartOffset == 0 && response.hasLogStartOffset)

@@ -41,7 +41,7 @@ import Testing
             partitioner: StickyPartitioner())
     }
 
-    @Test func recordsComeBackAsTheyWereWritten() throws {
+    @Test func recordsRoundTrip() throws {
         var request = WireProduceRequest()
         request.topic = "t"
         request.partition = 2
@@ -65,7 +65,7 @@ import Testing
         #expect(try ReadableRecords.records(in: groups[0].batch, from: 1).count == 1)
     }
 
-    @Test func asMuchIsReadAsIsAskedForHoweverMuchIsCompressed() throws {
+    @Test func maxBytesLimitsTheDecompressedSize() throws {
         var batches = ByteBuffer()
         for batch in 0..<3 {
             var builder = RecordBatchBuilder()
@@ -93,7 +93,7 @@ import Testing
         #expect(try groups(request).count == 1)
     }
 
-    @Test func aReadableAnswerHasABoundedNumberOfRecords() throws {
+    @Test func aReadableResponseHasABoundedNumberOfRecords() throws {
         var builder = RecordBatchBuilder()
         let count = ReadableRecords.maxRecords + 5
         for _ in 0..<count { builder.append(key: nil, value: [UInt8]?.none, timestamp: 1) }
@@ -104,7 +104,7 @@ import Testing
         #expect(rest.records.count == 5 && rest.next == Offset(Int64(count)))
     }
 
-    @Test func whatCannotBeStoredIsRefused() throws {
+    @Test func invalidRequestsAreRejected() throws {
         var request = WireProduceRequest()
         request.topic = "t"
         #expect(throws: Failure.self) { try groups(request) }

@@ -8,31 +8,31 @@ import Testing
 @Suite struct RelayedRouteTests {
     private static let start = NIODeadline.uptimeNanoseconds(1_000_000_000_000)
 
-    @Test func afterARefusalTheLeaderServesAndIsAskedForAReplicaAgainAfterLongerPauses() {
-        var route = RelayedRoute(isNear: true)
+    @Test func failedReplicaFallsBackToTheLeaderWithBackoff() {
+        var route = RelayedRoute(prefersNearby: true)
         var now = Self.start
         #expect(route.next(now: now) == .leader(asks: true))
         var pauses: [Int64] = []
         for _ in 0..<8 {
             route.suggested(2, now: now)
             #expect(route.next(now: now) == .replica(2))
-            let refusal = now
-            route.refused(now: now)
+            let failedAt = now
+            route.replicaFailed(now: now)
             while route.next(now: now) == .leader(asks: false) { now = now + .milliseconds(500) }
             #expect(route.next(now: now) == .leader(asks: true))
-            pauses.append((now - refusal).nanoseconds / 1_000_000_000)
+            pauses.append((now - failedAt).nanoseconds / 1_000_000_000)
         }
         #expect(pauses == [1, 2, 4, 8, 16, 32, 60, 60])
         // The backoff is reset after a replica has served for a while.
         route.suggested(2, now: now)
         now = now + .minutes(3)
-        route.refused(now: now)
+        route.replicaFailed(now: now)
         #expect(route.next(now: now + .seconds(1)) == .leader(asks: true))
     }
 
-    @Test func theLeaderIsAskedAgainNowAndThenWhoeverServes() {
+    @Test func replicaIsReselectedPeriodically() {
         for replica in [nil, 2] as [NodeID?] {
-            var route = RelayedRoute(isNear: true)
+            var route = RelayedRoute(prefersNearby: true)
             route.suggested(replica, now: Self.start)
             let step = replica.map { RelayedRoute.Step.replica($0) } ?? .leader(asks: false)
             #expect(route.next(now: Self.start + .minutes(4)) == step)
@@ -40,7 +40,7 @@ import Testing
         }
     }
 
-    @Test func clientsThatWantNothingNearAreServedByLeaders() {
-        #expect(RelayedRoute(isNear: false).next(now: Self.start) == .leader(asks: false))
+    @Test func clientsWithoutAPreferenceUseTheLeader() {
+        #expect(RelayedRoute(prefersNearby: false).next(now: Self.start) == .leader(asks: false))
     }
 }

@@ -14,10 +14,10 @@ enum TestUser {
     static func identifyCallers(in router: inout Router) {
         router.intercept { _, _, handler in
             { call in
-                if call.isPassedOn {
-                    call.caller = call.caller.known(as: .node, by: .node)
+                if call.isForwarded {
+                    call.caller = call.caller.authenticated(as: .node, by: .node)
                 } else if let name = call.caller.clientID, !name.isEmpty {
-                    call.caller = call.caller.known(
+                    call.caller = call.caller.authenticated(
                         as: Principal(name: name),
                         by: .password(key: key(1)))
                 }
@@ -42,7 +42,7 @@ extension AccessChange {
         isPrefix: Bool = false, exists: Bool = true
     ) -> AccessChange {
         .rule(
-            AccessRule("User:" + user, operation, AccessRule.Scope(resource, isPrefix: isPrefix)),
+            ACL("User:" + user, operation, ACL.Scope(resource, isPrefix: isPrefix)),
             exists: exists)
     }
 

@@ -10,7 +10,7 @@ import Testing
 
 extension ReplicaCluster {
     /// The partition of `__consumer_offsets` that coordinates a group.
-    func place(of group: String) throws -> TopicPartition {
+    func offsetsPartition(of group: String) throws -> TopicPartition {
         let topic = topicID(InternalTopics.consumerOffsets)
         return TopicPartition(
             topic: try #require(topic), partition: coordinatingPartition(of: group, count: 2))
@@ -18,7 +18,7 @@ extension ReplicaCluster {
 
     /// Returns the group's coordinator according to the metadata.
     func coordinator(of group: String) throws -> NodeID {
-        let state = try partition(try place(of: group))
+        let state = try partition(try offsetsPartition(of: group))
         return try #require(state.leader)
     }
 
@@ -29,7 +29,7 @@ extension ReplicaCluster {
         try createOffsetsTopic()
         // These two groups are in different partitions.
         for group in ["g", "h"] {
-            let id = try place(of: group)
+            let id = try offsetsPartition(of: group)
             for broker in try partition(id).replicas {
                 try await manager(broker).controlLoop.submit {}.get()
             }
@@ -37,7 +37,7 @@ extension ReplicaCluster {
             try await awaitLeader(leader, of: id)
             try await KafkaTestClient.with(port: try port(leader)) { client in
                 try await eventually("\(leader) has loaded its groups") {
-                    let answer = try await client.ask(
+                    let answer = try await client.roundTrip(
                         Kafka.OffsetFetch.self, .init(groups: [.init(groupID: group)]))
                     return answer.groups.allSatisfy { $0.error == nil }
                 }

@@ -26,10 +26,11 @@ final class ReplicaCluster: Sendable {
         let manager: ReplicaManager
         let server: Listener
         let control: any EventLoop
-        let groups: GroupParts
+        let groups: GroupComponents
 
         init(
-            manager: ReplicaManager, server: Listener, control: any EventLoop, groups: GroupParts
+            manager: ReplicaManager, server: Listener, control: any EventLoop,
+            groups: GroupComponents
         ) {
             self.manager = manager
             self.server = server
@@ -51,7 +52,7 @@ final class ReplicaCluster: Sendable {
         /// The metadata that a starting broker finds in the log.
         var deletedTopics: Set<TopicID> = []
         /// The status of brokers whose metadata may be stale.
-        var standings: [NodeID: BrokerStanding] = [:]
+        var standings: [NodeID: BrokerSessionStatus] = [:]
         var reports: [NodeID: [TopicPartition: [ReplicaReport.State]]] = [:]
         var lost: [NodeID: Set<TopicPartition>] = [:]
     }
@@ -91,8 +92,8 @@ final class ReplicaCluster: Sendable {
         configure: @escaping @Sendable (inout ReplicaManager.Options) -> Void = { _ in },
         _ body: (ReplicaCluster) async throws -> Void
     ) async throws {
-        await places.take()
-        defer { Task { await places.give() } }
+        await places.acquire()
+        defer { Task { await places.release() } }
         let cluster = try ReplicaCluster(
             maxReplicaLag: maxReplicaLag, fileSystem: fileSystem,
             enforcesACLs: enforcesACLs,
@@ -134,26 +135,26 @@ final class ReplicaCluster: Sendable {
         let manager = try ReplicaManager(
             options: options, fileSystem: fileSystem,
             eventLoops: [group.next(), group.next()], controlLoop: control,
-            connectToLeader: ReplicaFetchDoor.connect(logger: logger),
+            connectToLeader: ReplicaFetchHandler.connect(logger: logger),
             alterPartition: { try self.alter($0) }, reportReplicas: { try self.report($0) },
             logger: logger)
         manager.disks.onFailure { [weak manager] disk, error in
             manager?.diskFailed(disk, error)
         }
         var router = Router()
-        ReplicaFetchDoor.register(ReplicaFetchService(replicas: manager), in: &router)
+        ReplicaFetchHandler.register(ReplicaFetchService(replicas: manager), in: &router)
         if enforcesACLs { configuration.authorization = .enforce }
-        let groups = GroupParts(
+        let groups = GroupComponents(
             id, of: self, replicas: manager, eventLoop: group.next(),
             security: try NodeSecurity(configuration, logger: logger),
-            standing: { self.state.withLock { $0.standings[id] ?? BrokerStanding() } })
+            brokerStatus: { self.state.withLock { $0.standings[id] ?? BrokerSessionStatus() } })
         try await control.submit { groups.follow(manager) }.get()
         groups.register(in: &router)
         let server = try await Listener.start(
             host: "127.0.0.1", port: 0,
-            doors: [
-                RPCDoor(router, logger: logger),
-                KafkaDoor(
+            handlers: [
+                RPCHandler(router, logger: logger),
+                KafkaHandler(
                     routes: groups.kafkaRoutes, maxRequestBytes: 1 << 24,
                     security: groups.security, logger: logger),
             ], memory: manager.environment.memory, group: group, logger: logger)
@@ -163,7 +164,7 @@ final class ReplicaCluster: Sendable {
             return BrokerEpoch(1_000 + state.registrations)
         }
         manager.registered(epoch: epoch, hasLostDirectories: hasLostDirectories)
-        if mayMetadataBeOlder { try await control.submit { manager.doubtMetadata() }.get() }
+        if mayMetadataBeOlder { try await control.submit { manager.markMetadataStale() }.get() }
         let registration = BrokerRegistration(
             id: id, incarnation: .random(), epoch: epoch, host: "127.0.0.1", port: server.port,
             rack: "r\(id)", fenced: false)
@@ -260,16 +261,16 @@ final class ReplicaCluster: Sendable {
     }
 
     /// Overrides a broker's status; `nil` means that its metadata is current.
-    func setStanding(_ standing: BrokerStanding?, of broker: NodeID) {
+    func setStatus(_ standing: BrokerSessionStatus?, of broker: NodeID) {
         state.withLock { $0.standings[broker] = standing }
     }
 
     /// Withholds metadata updates from `broker` until `resumeMetadata`.
-    func deafen(_ broker: NodeID) {
+    func pauseMetadata(_ broker: NodeID) {
         state.withLock { $0.deaf.formUnion([broker]) }
     }
 
-    func listen(_ broker: NodeID) {
+    func resumeMetadata(_ broker: NodeID) {
         state.withLock { state in
             state.deaf.remove(broker)
             // The image is the latest, and anything may have changed meanwhile.
@@ -286,9 +287,9 @@ final class ReplicaCluster: Sendable {
     }
 
     /// Blocks or unblocks the connections from `from` to `to`, in effect when this returns.
-    func cut(_ from: NodeID, _ to: NodeID, _ isCut: Bool = true) async throws {
+    func block(_ from: NodeID, _ to: NodeID, _ isBlocked: Bool = true) async throws {
         let control = state.withLock { state in
-            if isCut { state.cuts.insert([from, to]) } else { state.cuts.remove([from, to]) }
+            if isBlocked { state.cuts.insert([from, to]) } else { state.cuts.remove([from, to]) }
             var delta = MetadataDelta()
             delta.changedBrokers = [to]
             deliver(delta, to: from, in: state)
@@ -366,7 +367,7 @@ final class ReplicaCluster: Sendable {
     }
 
     /// Replaces an offline leader with another in-sync replica.
-    private func report(_ report: ReplicaReport) throws -> [ReplicaReportAnswer] {
+    private func report(_ report: ReplicaReport) throws -> [ReplicaReportResult] {
         let broker = report.broker
         for replica in report.replicas {
             let id = replica.id
@@ -577,7 +578,7 @@ private actor ClusterPlaces {
     private var free = 8
     private var waiting: [CheckedContinuation<Void, Never>] = []
 
-    func take() async {
+    func acquire() async {
         if free > 0 {
             free -= 1
         } else {
@@ -585,7 +586,7 @@ private actor ClusterPlaces {
         }
     }
 
-    func give() {
+    func release() {
         if waiting.isEmpty { free += 1 } else { waiting.removeFirst().resume() }
     }
 }

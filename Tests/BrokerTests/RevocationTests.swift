@@ -16,12 +16,12 @@ import Testing
 
         /// Grants alice access to topics with the prefix `t`, which `change` revokes.
         var setUp: [AccessChange] {
-            let scope = AccessRule.Scope(.topic("t"), isPrefix: true)
+            let scope = ACL.Scope(.topic("t"), isPrefix: true)
             return [
                 .password(1, of: "alice"), .allow("alice", .read, .group("g")),
                 .roles(user: "alice", ["readers"]),
                 .rule(
-                    AccessRule(self == .role ? "Role:readers" : "User:alice", .read, scope),
+                    ACL(self == .role ? "Role:readers" : "User:alice", .read, scope),
                     exists: true),
                 .password(1, of: "bob"), .allow("bob", .read, .group("g")),
                 .allow("bob", .read, .topic("*")),
@@ -183,29 +183,29 @@ import Testing
         configuration.authorization = .enforce
         security = try NodeSecurity(
             configuration, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
-        security.authorizer.follow(AccessImage())
+        security.authorizer.update(AccessImage())
         apply(.password(1, of: "alice"), .allow("alice", .all, .topic("orders")))
     }
 
     private func apply(_ changes: AccessChange...) {
         var image = security.authorizer.image ?? AccessImage()
         for change in changes { image.apply(change) }
-        security.authorizer.follow(image)
+        security.authorizer.update(image)
     }
 
     /// Starts a request by alice that requires `operation` on the topic `orders`.
-    private func begin(
-        _ operation: AccessOperation, proof: Caller.Proof = .password(key: TestUser.key(1))
+    private func startRequest(
+        _ operation: AccessOperation, proof: Caller.Authentication = .password(key: TestUser.key(1))
     ) throws -> Grants {
-        var caller = ServiceCallTests.caller.known(as: Principal(name: "alice"), by: proof)
+        var caller = ServiceCallTests.caller.authenticated(as: Principal(name: "alice"), by: proof)
         let grants = try #require(Grants(of: caller, security))
         caller.grants = grants
         try security.authorizer.require(operation, .topic("orders"), of: caller)
         return grants
     }
 
-    @Test func onlyAChangeOfWhatARequestDependsOnEndsIt() throws {
-        let grants = try begin(.read)
+    @Test func onlyRevokingItsOwnPermissionEndsARequest() throws {
+        let grants = try startRequest(.read)
         apply(.password(2, of: "bob"), .allow("alice", .read, .topic("other")))
         #expect(grants.revocation(isResponding: false) == nil)
         apply(.allow("alice", .all, .topic("orders"), exists: false))
@@ -218,15 +218,16 @@ import Testing
     }
 
     @Test func aWriteReportsItsResultOrAnUnknownOutcomeButNeverADenial() throws {
-        let grants = try begin(.write)
+        let grants = try startRequest(.write)
         apply(.allow("alice", .all, .topic("orders"), exists: false))
         #expect(grants.revocation(isResponding: true) == nil)
         #expect(grants.revocation(isResponding: false)?.code == .networkException)
     }
 
     @Test func aRequestEndsWithItsToken() throws {
-        #expect(try begin(.read, proof: .token(end: .max)).revocation(isResponding: true) == nil)
-        let expired = try begin(.read, proof: .token(end: 1))
+        #expect(
+            try startRequest(.read, proof: .token(end: .max)).revocation(isResponding: true) == nil)
+        let expired = try startRequest(.read, proof: .token(end: 1))
         #expect(expired.revocation(isResponding: true)?.code == .networkException)
     }
 

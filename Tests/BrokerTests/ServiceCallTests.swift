@@ -8,54 +8,54 @@ import Testing
 /// Completion and cancellation of service calls.
 @Suite struct ServiceCallTests {
     static let caller = Caller(
-        address: "127.0.0.1:1", listener: "PLAINTEXT", connection: ObjectIdentifier(Answers.self))
+        address: "127.0.0.1:1", listener: "PLAINTEXT", connection: ObjectIdentifier(Responses.self))
 
-    private final class Answers {
-        var taken: [Int] = []
+    private final class Responses {
+        var received: [Int] = []
         var cancelled = 0
     }
 
     private let eventLoop = EmbeddedEventLoop()
-    private let answers = Answers()
+    private let responses = Responses()
 
     private func makeCall() -> ServiceCall<Int> {
-        ServiceCall(from: Self.caller, on: eventLoop) { [answers] result in
-            answers.taken.append((try? result.get()) ?? -1)
+        ServiceCall(from: Self.caller, on: eventLoop) { [responses] result in
+            responses.received.append((try? result.get()) ?? -1)
         }
     }
 
-    @Test func onlyTheFirstAnswerCounts() {
+    @Test func onlyTheFirstResponseCounts() {
         let call = makeCall()
         call.succeed(1)
         call.succeed(2)
         call.fail(Failure(.unknownServerError, "late"))
-        #expect(answers.taken == [1])
+        #expect(responses.received == [1])
     }
 
-    @Test func whoeverGivesUpHearsNothingAndEndsTheWork() {
+    @Test func cancellingStopsTheWorkAndDropsTheResponse() {
         let call = makeCall()
-        let answers = NIOLoopBound(answers, eventLoop: eventLoop)
-        call.whenCancelled { answers.value.cancelled += 1 }
+        let responses = NIOLoopBound(responses, eventLoop: eventLoop)
+        call.whenCancelled { responses.value.cancelled += 1 }
         call.cancel()
         call.cancel()
         call.succeed(1)
-        #expect(answers.value.taken == [] && answers.value.cancelled == 1)
+        #expect(responses.value.received == [] && responses.value.cancelled == 1)
     }
 
-    @Test func workThatBeginsTooLateEndsAtOnce() {
+    @Test func workStartedAfterCancellationStopsImmediately() {
         let call = makeCall()
-        let answers = NIOLoopBound(answers, eventLoop: eventLoop)
+        let responses = NIOLoopBound(responses, eventLoop: eventLoop)
         call.cancel()
-        call.whenCancelled { answers.value.cancelled += 1 }
-        #expect(answers.value.cancelled == 1)
+        call.whenCancelled { responses.value.cancelled += 1 }
+        #expect(responses.value.cancelled == 1)
     }
 
-    @Test func whatIsAnsweredIsNotCancelled() {
+    @Test func completedCallIsNotCancelled() {
         let call = makeCall()
-        let answers = NIOLoopBound(answers, eventLoop: eventLoop)
-        call.whenCancelled { answers.value.cancelled += 1 }
+        let responses = NIOLoopBound(responses, eventLoop: eventLoop)
+        call.whenCancelled { responses.value.cancelled += 1 }
         call.succeed(1)
         call.cancel()
-        #expect(answers.value.taken == [1] && answers.value.cancelled == 0)
+        #expect(responses.value.received == [1] && responses.value.cancelled == 0)
     }
 }

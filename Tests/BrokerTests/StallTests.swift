@@ -9,7 +9,7 @@ import Testing
 @testable import Replicas
 
 @Suite struct StallTests {
-    @Test func onlyWhatStaysAtOneOffsetForTooLongIsReported() {
+    @Test func onlyAnOffsetThatIsStuckTooLongIsReported() {
         var detector = StallDetector()
         func update(at second: Int, _ offset: Offset?) -> [String] {
             let samples = offset.map {

@@ -29,7 +29,7 @@ struct StateLimitTests {
         return builder.finish()
     }
 
-    @Test func inventedProducerIDsAreRefusedWhileKnownOnesGoOn() async throws {
+    @Test func newProducerIDsAreRejectedWhileKnownOnesContinue() async throws {
         try await ReplicaCluster.run(
             brokers: [1],
             configure: { $0.node.producerStateMaxBytes = 12 * ActiveProducers.footprint }
@@ -101,7 +101,7 @@ struct StateLimitTests {
                         producerEpoch: 0, timestamp: 1, leaderEpoch: leader.leaderEpoch)
                     let (end, now) = (log.logEndOffset, replica.shard.now)
                     replica.withLeader { $0.appended(to: end, now: now) }
-                    replica.producers.refused(
+                    replica.producers.rejected(
                         first, of: .anonymous, with: Failure(.notEnoughReplicas, "full"))
                     try replica.producers.admit(second, of: .anonymous)
                 }.get()
@@ -115,9 +115,9 @@ struct StateLimitTests {
         func header(_ producer: Int, _ sequence: Int32) throws -> RecordBatchHeader {
             try RecordBatchHeader(batch(of: Int64(producer), sequence: sequence), at: 0)
         }
-        let (alice, last) = (Principal(name: "alice"), RefusedBatches.maxCount)
+        let (alice, last) = (Principal(name: "alice"), RejectedBatches.maxCount)
         let (first, second) = (try header(last, 0), try header(last, 1))
-        var refused = RefusedBatches()
+        var refused = RejectedBatches()
         for id in 0...last { refused.add(try header(id, 0), of: .anonymous, now: .zero) }
         #expect(refused.isOvertaking(second, of: .anonymous, now: .zero))
         #expect(!refused.isOvertaking(first, of: .anonymous, now: .zero))
@@ -144,7 +144,9 @@ struct StateLimitTests {
 
             await cluster.stop(1)
             try await cluster.start(1)
-            for group in ["g", "h"] { cluster.elect(1, isr: [1], of: try cluster.place(of: group)) }
+            for group in ["g", "h"] {
+                cluster.elect(1, isr: [1], of: try cluster.offsetsPartition(of: group))
+            }
             try await cluster.eventually("the groups are charged again") {
                 try cluster.manager(1).environment.limits.groups.usedBytes == used
             }
@@ -163,7 +165,7 @@ struct StateLimitTests {
     }
 
     @Test func aRefusalIsAFinding() {
-        let refusals = LimitRefusals(
+        let refusals = LimitRejections(
             registry: MetricsRegistry(),
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
         #expect(refusals.problems.isEmpty)

@@ -10,7 +10,7 @@ extension ClusterTests {
             #expect(answer.status == 200, "\(answer)")
         }
 
-        @Test func otherProtocolsAndNoiseAreTurnedAwayWhileTheBrokerServes() async throws {
+        @Test func otherProtocolsAndGarbageAreRejected() async throws {
             try await Cluster.with { cluster in
                 try await cluster.millrace("topic", "create", "good")
                 let http = try exchange(
@@ -40,7 +40,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func badRequestsNameTheirErrorWhileTheBrokerServes() async throws {
+        @Test func badRequestsReturnSpecificErrors() async throws {
             try await Cluster.with { cluster in
                 try await cluster.millrace("topic", "create", "good")
                 let calls: [(method: String, json: String, error: String)] = [

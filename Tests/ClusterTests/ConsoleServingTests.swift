@@ -7,8 +7,8 @@ extension ClusterTests {
         private struct Change: Decodable {
             var offset: Int
             var kind: String
-            var sentence: String
-            var isTrouble: Bool
+            var message: String
+            var isProblem: Bool
         }
 
         /// Returns a response's headers in lower case, and its body.
@@ -62,7 +62,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func aForeignPageCanChangeNothing() async throws {
+        @Test func crossOriginRequestsCannotChangeAnything() async throws {
             try await Cluster.with { cluster in
                 func create(_ headers: String..., at port: Int) async throws -> String {
                     try await get(
@@ -93,9 +93,9 @@ extension ClusterTests {
             }
         }
 
-        @Test func healthAndChangesTellOfABrokerThatDies() async throws {
+        @Test func healthAndChangesReportAFailedBroker() async throws {
             try await Cluster.with(brokers: 3) { cluster in
-                func health() async throws -> (sentence: String, safe: [Bool?]) {
+                func health() async throws -> (summary: String, safe: [Bool?]) {
                     let body = try await cluster.curl("Admin/DescribeHealth", "{}").body
                     let nodes = body["nodes"] as? [[String: Any]] ?? []
                     return (
@@ -113,16 +113,16 @@ extension ClusterTests {
                 }
                 try await cluster.kill(3)
                 try await eventually("the others are needed") {
-                    let (sentence, safe) = try await health()
-                    return sentence.hasPrefix("broker 3 is down")
+                    let (summary, safe) = try await health()
+                    return summary.hasPrefix("broker 3 is down")
                         && safe == [false, false, false, true]
                 }
                 let changes = try await cluster.millrace("cluster", "changes", as: [Change].self)
-                let fencing = try #require(changes.first { $0.isTrouble })
+                let fencing = try #require(changes.first { $0.isProblem })
                 #expect(
-                    fencing.sentence.hasPrefix(
+                    fencing.message.hasPrefix(
                         "Broker 3 was fenced; 2 partitions of t got new leaders"))
-                #expect(changes.contains { $0.sentence == "Topic gone was deleted" })
+                #expect(changes.contains { $0.message == "Topic gone was deleted" })
                 #expect(changes.contains { $0.kind == "controller" })
                 let older = try await cluster.curl(
                     "Admin/DescribeChanges",
@@ -130,7 +130,7 @@ extension ClusterTests {
                 #expect(older.body["nextBeforeOffset"] as? String == "\(changes[1].offset)")
                 try await cluster.kill(
                     try #require(try cluster.nodes().first { $0.role == "controller" }).id)
-                #expect(try await health().sentence.hasPrefix("No active controller"))
+                #expect(try await health().summary.hasPrefix("No active controller"))
             }
         }
 

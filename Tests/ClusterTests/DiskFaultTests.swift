@@ -40,7 +40,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func aBitThatFlipsOnTheLeaderCostsNoRecord() async throws {
+        @Test func aBitFlipOnTheLeaderLosesNoRecord() async throws {
             try await Cluster.with(brokers: 3) { cluster in
                 try await cluster.millrace(
                     "topic", "create", "t", "--partitions", "1", "--replication-factor", "3",
@@ -72,7 +72,7 @@ extension ClusterTests {
         }
 
         @Test(.enabled(if: Cluster.canMount))
-        func aBrokerWithAFullDiskGivesWayAndComesBack() async throws {
+        func aBrokerWithAFullDiskLosesLeadershipAndRecovers() async throws {
             try await Cluster.with(brokers: 3) { cluster in
                 try await cluster.millrace(
                     "topic", "create", "t", "--partitions", "1", "--replication-factor", "3")

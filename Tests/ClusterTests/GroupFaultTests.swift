@@ -4,7 +4,7 @@ import Testing
 extension ClusterTests {
     /// Group members in separate processes, while members, brokers and partitions change.
     @Suite struct GroupFaultTests {
-        @Test func membersThatComeAndLeaveInOrderCostNoRecordAndRepeatNone() async throws {
+        @Test func gracefulJoinsAndLeavesLoseAndDuplicateNoRecord() async throws {
             try await Cluster.with(brokers: 2) { cluster in
                 try await cluster.millrace("topic", "create", "t", "--partitions", "6")
                 let group = ReadingGroup(cluster, reading: "t", "--from-beginning")
@@ -29,7 +29,7 @@ extension ClusterTests {
         /// Kills and suspends members and coordinators under load.
         ///
         /// Every line must be consumed, committed offsets must never decrease, and the group must recover.
-        @Test func everyLineReachesTheGroupWhateverIsKilled() async throws {
+        @Test func everyLineReachesTheGroupDespiteCrashes() async throws {
             try await Cluster.with(controllers: 3, brokers: 3) { cluster in
                 try await cluster.millrace("topic", "create", "t", "--partitions", "6")
                 let group = ReadingGroup(cluster, reading: "t", "--from-beginning")
@@ -86,7 +86,7 @@ extension ClusterTests {
         }
 
         /// Members keep their partitions, so no line is duplicated.
-        @Test func brokersThatStartAgainOneAfterTheOtherCostNoLineAndRepeatNone() async throws {
+        @Test func aRollingBrokerRestartLosesAndDuplicatesNoLine() async throws {
             try await Cluster.with(brokers: 3) { cluster in
                 try await cluster.millrace("topic", "create", "t", "--partitions", "6")
                 let group = ReadingGroup(cluster, reading: "t", "--from-beginning")
@@ -107,7 +107,7 @@ extension ClusterTests {
 
         /// Members that reset to the latest offset must not skip records written to a new partition or topic before
         /// they discovered it.
-        @Test func whatIsNewInTheTopicsOfAGroupIsReadFromItsBeginning() async throws {
+        @Test func newPartitionsAndTopicsAreConsumedFromTheBeginning() async throws {
             try await Cluster.with(brokers: 2) { cluster in
                 try await cluster.millrace("topic", "create", "t", "--partitions", "2")
                 let group = ReadingGroup(cluster, reading: "--pattern", "t.*")
@@ -137,8 +137,8 @@ extension ClusterTests {
         /// M7: a member that cannot reach its coordinator stops before its partitions are reassigned.
         ///
         /// A member that cannot reach a leader keeps its partitions, and resumes later.
-        @Test(.enabled(if: OwnNetwork.isPossible, OwnNetwork.requirement))
-        func aMemberThatIsCutOffStopsBeforeOthersBegin() async throws {
+        @Test(.enabled(if: NetworkNamespace.isPossible, NetworkNamespace.requirement))
+        func anIsolatedMemberStopsBeforeOthersTakeOver() async throws {
             try await Cluster.with(brokers: 3, hasOwnNetwork: true) { cluster in
                 let network = try #require(cluster.network)
                 try await cluster.millrace("topic", "create", "t", "--partitions", "6")

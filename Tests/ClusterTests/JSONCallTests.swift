@@ -6,7 +6,7 @@ extension ClusterTests {
         /// Sends a request, and retries it as the API contract requires while the broker does not know a new topic.
         private func call(
             _ method: String, _ json: String, broker: Int, on cluster: Cluster
-        ) async throws -> CurlAnswer {
+        ) async throws -> CurlResponse {
             let early = ["LEADER_NOT_AVAILABLE", "UNKNOWN_TOPIC_OR_PARTITION"]
             var answer = try await cluster.curl(method, json, broker: broker)
             try await eventually("broker \(broker) knows the topic") {
@@ -17,7 +17,7 @@ extension ClusterTests {
             return answer
         }
 
-        @Test func produceAndFetchWorkThroughEveryBrokerWhicheverLeads() async throws {
+        @Test func produceAndFetchWorkThroughEveryBroker() async throws {
             try await Cluster.with(controllers: 1, brokers: 3) { cluster in
                 let created = try await cluster.curl(
                     "Admin/CreateTopic", #"{"name": "t", "partitions": 1, "replicationFactor": 3}"#)
@@ -51,7 +51,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func jsonComesBackAsTheTextThatWasSent() async throws {
+        @Test func jsonValuesRoundTripUnchanged() async throws {
             try await Cluster.with(controllers: 1, brokers: 1) { cluster in
                 _ = try await cluster.curl("Admin/CreateTopic", #"{"name": "t", "partitions": 1}"#)
                 let text = #"{"z":12,"id":12345678901234567890,"a":[1.0,1e2],"z":"\u00e9"}"#

@@ -12,7 +12,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func everyLineReachesTheGroupWhateverIsKilled() async throws {
+        @Test func everyLineReachesTheGroupDespiteCrashes() async throws {
             try await Cluster.with(brokers: 3) { cluster in
                 try await cluster.millrace("topic", "create", "t", "--partitions", "6")
                 let group = ReadingGroup(cluster, reading: "t", "--from-beginning")

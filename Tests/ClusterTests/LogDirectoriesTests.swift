@@ -54,7 +54,7 @@ extension ClusterTests {
             Set(lines.map { "line \($0)" })
         }
 
-        @Test func aDirectoryFailsIsMissingAndComesBack() async throws {
+        @Test func aDirectoryFailsIsMissingAndRecovers() async throws {
             try await Cluster.with(brokers: 3, logDirs: 2) { cluster in
                 try await cluster.millrace(
                     "topic", "create", "t", "--partitions", "4", "--replication-factor", "3")

@@ -57,7 +57,7 @@ extension ClusterTests {
             }
         }
 
-        @Test("L26") func aBrokerIsEmptiedUnderLoadWhateverIsKilled() async throws {
+        @Test("L26") func aBrokerIsDrainedUnderLoadDespiteCrashes() async throws {
             try await Cluster.with(controllers: 3, brokers: 4) { cluster in
                 try await cluster.millrace(
                     "topic", "create", "t", "--partitions", "6", "--replication-factor", "3")
@@ -226,7 +226,7 @@ extension ClusterTests {
             var recordsRead: Int?
         }
 
-        @Test func anEmptyBrokerGetsItsShareByItselfWhileEverythingIsWrittenTo() async throws {
+        @Test func anEmptyBrokerIsBalancedAutomaticallyUnderLoad() async throws {
             try await Cluster.with(brokers: 3) { cluster in
                 try await cluster.millrace(
                     "topic", "create", "t", "--partitions", "12", "--replication-factor", "3")

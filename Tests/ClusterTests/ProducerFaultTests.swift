@@ -15,7 +15,7 @@ extension ClusterTests {
 
         /// Set `PRODUCER_ROUNDS=20 PRODUCER_RECORDS=200000` for a longer run.
         @Test(.timeLimit(.minutes(60)))
-        func everyRecordIsThereOnceAndInOrderHoweverOftenLeadersDie() async throws {
+        func recordsAreWrittenOnceAndInOrderDespiteLeaderCrashes() async throws {
             let count = Self.setting("PRODUCER_RECORDS", 30_000)
             try await Cluster.with(controllers: 1, brokers: 3) { cluster in
                 for round in 0..<Self.setting("PRODUCER_ROUNDS", 1) {

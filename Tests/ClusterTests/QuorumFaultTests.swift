@@ -78,7 +78,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func aLeaderThatSleepsLongerThanItsSessionFollowsWhenItWakes() async throws {
+        @Test func aLeaderSuspendedPastItsTimeoutResumesAsAFollower() async throws {
             try await Cluster.with(controllers: 3, brokers: 1) { cluster in
                 let before = try await cluster.quorum()
                 try cluster.send(SIGSTOP, to: before.leaderId)
@@ -99,7 +99,7 @@ extension ClusterTests {
         }
 
         @Test(.enabled(if: Cluster.canMount))
-        func aVoterWithAFullDiskComesBackWhenThereIsSpace() async throws {
+        func aVoterWithAFullDiskRecoversWhenSpaceIsFreed() async throws {
             try await Cluster.with(controllers: 3, brokers: 1) { cluster in
                 let quorum = try await cluster.quorum()
                 let voter = try #require(quorum.voters.map(\.id).first { $0 != quorum.leaderId })

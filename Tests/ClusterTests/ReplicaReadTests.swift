@@ -11,7 +11,7 @@ extension ClusterTests {
 
         /// L24, P13.
         @Test(.timeLimit(.minutes(20)))
-        func readersGetEveryRecordOnceWhateverHappensToTheirReplicas() async throws {
+        func consumersReadEveryRecordOnceDespiteReplicaFailures() async throws {
             try await Cluster.with(controllers: 1, brokers: 3) { cluster in
                 try await cluster.millrace(
                     "topic", "create", "t", "--partitions", "1", "--replication-factor", "3")
@@ -93,7 +93,7 @@ extension ClusterTests {
                 #expect(try await beginWriting("a").wait().exitCode == 0)
                 let leader = try #require(try await cluster.describe("t").partitions[0].leader)
                 let follower = leader % 3 + 1
-                func read(atLeast end: Int, within milliseconds: Int) async throws -> CurlAnswer {
+                func read(atLeast end: Int, within milliseconds: Int) async throws -> CurlResponse {
                     try await cluster.curl(
                         "Broker/Fetch",
                         """
@@ -116,7 +116,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func leadersNameTheReplicaInTheReadersRack() async throws {
+        @Test func leadersSuggestTheReplicaInTheConsumersRack() async throws {
             try await Cluster.with(controllers: 1, brokers: 3) { cluster in
                 try await cluster.millrace(
                     "topic", "create", "t", "--partitions", "1", "--replication-factor", "3")

@@ -50,7 +50,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func anyBrokerTakesASearchAndSaysWhereToGoOn() async throws {
+        @Test func anyBrokerServesASearchAndReturnsWhereToResume() async throws {
             try await Cluster.with(brokers: 2) { cluster in
                 try await fill(cluster, compression: "producer")
                 var offsets: [Int] = []

@@ -6,7 +6,7 @@ import Testing
 extension ClusterTests {
     /// Share groups through the library, the command line, Python and curl.
     @Suite struct ShareGroupTests {
-        private func next(_ worker: Worker) async throws -> AcquiredRecord {
+        private func next(_ worker: ShareConsumer) async throws -> AcquiredRecord {
             var acquired: [AcquiredRecord] = []
             try await eventually(within: .seconds(90), "a record comes") {
                 acquired = try await worker.acquire()
@@ -15,7 +15,7 @@ extension ClusterTests {
             return try #require(acquired.first)
         }
 
-        @Test func locksOrderAndDeadLettersOutliveEveryBroker() async throws {
+        @Test func locksOrderAndDeadLettersSurviveBrokerCrashes() async throws {
             try await Cluster.with(brokers: 3, settings: Cluster.smallInternalTopics) { cluster in
                 for topic in ["jobs", "dead"] {
                     try await cluster.millrace("topic", "create", topic, "--partitions", "1")
@@ -29,8 +29,10 @@ extension ClusterTests {
                         _ = try await producer.send(
                             ProducerRecord(topic: "jobs", key: key, value: value))
                     }
-                    let one = Worker(client: client, group: "q", topics: ["jobs"], name: "one")
-                    let two = Worker(client: client, group: "q", topics: ["jobs"], name: "two")
+                    let one = ShareConsumer(
+                        client: client, group: "q", topics: ["jobs"], name: "one")
+                    let two = ShareConsumer(
+                        client: client, group: "q", topics: ["jobs"], name: "two")
                     let first = try await next(one)
                     for broker in 1...3 { try await cluster.crash(broker: broker) }
                     let other = try await next(two)
@@ -83,7 +85,7 @@ extension ClusterTests {
                     await producer.close()
                     try await cluster.millrace(
                         "group", "configure", "q", "--order-by-key", "--lock-ms", "600000")
-                    let worker = Worker(client: client, group: "q", topics: ["jobs"])
+                    let worker = ShareConsumer(client: client, group: "q", topics: ["jobs"])
                     #expect(try await next(worker).record.text == "held")
                     try await eventually("the broker reports the group") {
                         try await cluster.millrace("cluster").contains(
@@ -112,13 +114,13 @@ extension ClusterTests {
                     try await cluster.crash(broker: 1)
                     let description = try await Admin(client: client).describeQueue("q")
                     #expect(
-                        description.partitions.map(\.behindKey) == [12_000]
+                        description.partitions.map(\.blockedByKey) == [12_000]
                             && description.blocked.isEmpty)
                 }
             }
         }
 
-        @Test func aHandlerGetsDelayedRecordsInTheirTimeAndFailedOnesAgain() async throws {
+        @Test func aHandlerReceivesDelayedRecordsOnTimeAndFailedOnesAgain() async throws {
             struct Busy: Error {}
             try await Cluster.with(settings: Cluster.smallInternalTopics) { cluster in
                 try await cluster.millrace("topic", "create", "mails", "--partitions", "1")
@@ -140,7 +142,7 @@ extension ClusterTests {
                             withUnsafeCurrentTask { $0?.cancel() }
                         }
                         // example: a worker
-                        let worker = Worker(
+                        let worker = ShareConsumer(
                             client: client, group: "mailers", topics: ["mails"])
                         try await worker.forEach { job in
                             guard job.record.value != nil else {

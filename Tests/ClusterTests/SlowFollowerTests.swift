@@ -5,7 +5,7 @@ extension ClusterTests {
     /// A follower that is suspended under load.
     @Suite struct SlowFollowerTests {
         @Test("D12: writes continue while a follower is suspended, and it rejoins later")
-        func aStoppedFollowerHoldsNobodyUp() async throws {
+        func aSuspendedFollowerDoesNotBlockWrites() async throws {
             // The session timeout and the maximum replica lag both outlast the test.
             try await Cluster.with(
                 brokers: 3,

@@ -81,7 +81,7 @@ extension ClusterTests {
                 try await cluster.millrace("topic", "create", "t", "--partitions", "1")
                 // Use each broker in turn, so that some requests are forwarded.
                 var turn = 0
-                func produce(_ value: String, _ terms: String) async throws -> CurlAnswer {
+                func produce(_ value: String, _ terms: String) async throws -> CurlResponse {
                     turn += 1
                     let json =
                         #"{"topic": "t", "partition": 0, \#(terms), "records": [{"value": {"text": "\#(value)"}}]}"#
@@ -100,7 +100,7 @@ extension ClusterTests {
                 #expect(try await produce("once", once).status == 200)
                 #expect(try await produce("twice", once).error == "OUT_OF_ORDER_SEQUENCE_NUMBER")
 
-                var begun: CurlAnswer?
+                var begun: CurlResponse?
                 try await eventually("there is a coordinator") {
                     begun = try await cluster.curl(
                         "Transactions/Initialize", #"{"transactionalId": "c"}"#)
@@ -192,7 +192,7 @@ extension ClusterTests {
             var settings = ConsumerConfiguration()
             settings.isolation = .readCommitted
             settings.autoCommitInterval = nil
-            settings.reset = .earliest
+            settings.autoOffsetReset = .earliest
             let consumer = try Consumer(
                 client: client, group: "billing", topics: ["orders"], configuration: settings)
             for try await orders in consumer {

@@ -6,7 +6,7 @@ import Testing
 
 /// Log rotation and systemd notification.
 @Suite struct ProcessUpkeepTests {
-    @Test func aFullLogTakesThePlaceOfTheOldOne() throws {
+    @Test func aFullLogFileIsRotated() throws {
         let directory = FileManager.default.temporaryDirectory
             .appendingPathComponent("millrace-test-\(UUID().uuidString.prefix(8))")
         try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
@@ -23,7 +23,7 @@ import Testing
         }
     }
 
-    @Test func systemdIsToldTheStateAtAnAbstractSocket() throws {
+    @Test func systemdIsNotifiedThroughAnAbstractSocket() throws {
         let name = "millrace-" + UUID().uuidString
         let path: [UInt8] = [0] + Array(name.utf8)
         let descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue), 0)
@@ -36,7 +36,7 @@ import Testing
             pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { bind(descriptor, $0, size) }
         }
         try #require(result == 0)
-        ServiceManager.notify("READY=1", at: "@" + name)
+        SystemdNotifier.notify("READY=1", at: "@" + name)
         var bytes = [UInt8](repeating: 0, count: 64)
         let count = recv(descriptor, &bytes, 64, Int32(MSG_DONTWAIT))
         let told = String(decoding: bytes.prefix(max(0, count)), as: UTF8.self)

@@ -52,7 +52,7 @@ private func complaint(
             try load(broker, environment: ["MILLRACE_CLUSTER_NODE_PROOF_REQUIRED": "false"]),
         ]
         for configuration in configurations {
-            #expect(!configuration.requiresNodeProof && configuration.origins[new] != nil)
+            #expect(!configuration.requiresNodeAuthentication && configuration.origins[new] != nil)
         }
         #expect(complaint(broker + "\(old)=false\n\(new)=true").contains("was already set"))
     }
@@ -75,7 +75,7 @@ private func complaint(
         #expect(configuration.origins["num.partitions"] == .file(path: "a.properties", line: 6))
     }
 
-    @Test func ofTheUnitsOfATimeTheFinestThatIsSetCounts() throws {
+    @Test func theFinestConfiguredTimeUnitWins() throws {
         func retention(_ lines: String) throws -> Duration? {
             try load(broker + lines).retention
         }
@@ -109,7 +109,7 @@ private func complaint(
         #expect(complaint(broker + "log.cleanup.policy=compact,burn").contains("delete, compact"))
     }
 
-    @Test func aControllerIsReachedWhereItListensUnlessItSaysOtherwise() throws {
+    @Test func aControllerAdvertisesItsListenerByDefault() throws {
         let settings = [
             "process.roles=controller", "node.id=2", "controller.quorum.bootstrap.servers=a:9093",
             "listeners=b:9094",
@@ -164,7 +164,7 @@ private func complaint(
         #expect(NodeConfiguration.keys.allSatisfy { $0.documentation.hasSuffix(".") })
     }
 
-    @Test func variablesThatAreNoSettingsAreLeftAlone() {
+    @Test func unrelatedEnvironmentVariablesAreIgnored() {
         let environment = [
             "MILLRACE_BOOTSTRAP": "localhost:9092", "MILLRACE_SERVICE_HOST": "10.0.0.1",
             "MILLRACE_PORT_9092_TCP": "tcp://10.0.0.1:9092", "PATH": "/bin",
@@ -274,7 +274,7 @@ private func complaint(
                 == "--set flush.ms: 'flush.ms' is not a setting; write key=value")
     }
 
-    @Test func whatHasNoDefaultMustBeSet() {
+    @Test func settingsWithoutADefaultAreRequired() {
         #expect(complaint("node.id=1").hasPrefix("process.roles is not set; set "))
         #expect(complaint("process.roles=broker").hasPrefix("node.id is not set; set "))
         #expect(
@@ -339,7 +339,7 @@ private func complaint(
         #expect(throws: ConfigurationError.self) { try load(broker, .controller) }
     }
 
-    @Test func aFileThatIsNotThereIsNamed() {
+    @Test func aMissingFileIsReported() {
         #expect(throws: ConfigurationError.self) {
             try NodeConfiguration.load(
                 file: "/does/not/exist.properties", environment: [:], overrides: [])

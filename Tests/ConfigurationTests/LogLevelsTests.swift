@@ -4,7 +4,7 @@ import Testing
 
 @Suite("Log levels")
 struct LogLevelsTests {
-    @Test func partsHaveTheirOwnLevelsAndAllElseTheGeneralOne() throws {
+    @Test func componentLevelsOverrideTheDefaultLevel() throws {
         let levels = try #require(LogLevels("WARNING, replicas=debug"))
         #expect(levels[.replicas] == .debug)
         #expect(levels[.quorum] == .warning)
@@ -12,13 +12,13 @@ struct LogLevelsTests {
         #expect("\(levels)" == "warning,replicas=debug")
     }
 
-    @Test func aPartAloneLeavesTheGeneralLevelAsItIs() {
+    @Test func aComponentLevelAloneKeepsTheDefaultLevel() {
         #expect(LogLevels("quorum=trace") == LogLevels(.info, [.quorum: .trace]))
     }
 
     @Test(
         arguments: ["", "loud", "info,", "info,debug", "disks=info", "quorum=info,quorum=debug"])
-    func whatIsNoLevelIsRefused(text: String) {
+    func invalidLevelsAreRejected(text: String) {
         #expect(LogLevels(text) == nil)
     }
 }

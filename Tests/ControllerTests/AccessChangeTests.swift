@@ -9,7 +9,7 @@ import Testing
     private static let key = [UInt8](repeating: 7, count: 32)
     private let changes: [AccessChange] = [
         .rule(
-            AccessRule(
+            ACL(
                 "Role:r", .read, .init(.topic("t"), isPrefix: true), host: "::1", denies: true),
             exists: true),
         .credential(
@@ -18,7 +18,7 @@ import Testing
         .roles(user: "a", ["r"]), .quota(QuotaKey(.fetch, user: "*", clientID: "c"), perSecond: 5),
     ]
 
-    @Test func usersRulesAndQuotasOutliveTheLog() throws {
+    @Test func usersACLsAndQuotasSurviveReplay() throws {
         var cluster = TestCluster()
         try cluster.raiseLevel(to: 6)
         cluster.commit(try cluster.state.alterAccess(changes))
@@ -30,11 +30,11 @@ import Testing
     }
 
     /// Adds or removes a user's ACL, password, role and quota.
-    private func everything(of user: String, exists: Bool = true) -> [AccessChange] {
+    private func allChanges(of user: String, exists: Bool = true) -> [AccessChange] {
         let credential = ScramCredential(
             salt: [1], iterations: 4096, storedKey: Self.key, serverKey: Self.key)
         return [
-            .rule(AccessRule("User:" + user, .read, .init(.topic("t"))), exists: exists),
+            .rule(ACL("User:" + user, .read, .init(.topic("t"))), exists: exists),
             .credential(user: user, .sha256, exists ? credential : nil),
             .roles(user: user, exists ? ["r"] : []),
             .quota(QuotaKey(.fetch, user: user), perSecond: exists ? 5 : nil),
@@ -42,7 +42,7 @@ import Testing
     }
 
     @Test func oldRecordsThatDeleteAUserByAnotherSpellingStillDeleteIt() throws {
-        let history = everything(of: "Kate") + everything(of: "\u{212a}ate", exists: false)
+        let history = allChanges(of: "Kate") + allChanges(of: "\u{212a}ate", exists: false)
         for (level, count) in [(6, 0), (7, 4)] {
             let records =
                 [
@@ -58,13 +58,13 @@ import Testing
     @Test func twoSpellingsOfANameNeedTheNewLevel() throws {
         var cluster = TestCluster()
         try cluster.raiseLevel(to: 6)
-        cluster.commit(try cluster.state.alterAccess(everything(of: "Kate"), saltKey: [1]))
-        for change in everything(of: "\u{212a}ate") {
+        cluster.commit(try cluster.state.alterAccess(allChanges(of: "Kate"), saltKey: [1]))
+        for change in allChanges(of: "\u{212a}ate") {
             #expect(refusal { _ = try cluster.state.alterAccess([change]) } == .unsupportedVersion)
         }
         #expect(cluster.image.access.saltKey == nil)
         try cluster.raiseLevel(to: MetadataFeatures.bytewisePrincipals)
-        cluster.commit(try cluster.state.alterAccess(everything(of: "\u{212a}ate")))
+        cluster.commit(try cluster.state.alterAccess(allChanges(of: "\u{212a}ate")))
         #expect(cluster.image.access.count == 8)
     }
 
@@ -88,7 +88,7 @@ import Testing
         #expect(cluster.image.access.saltKey == [2])
     }
 
-    @Test func oneBadChangeRefusesAll() throws {
+    @Test func oneInvalidChangeRejectsAll() throws {
         var cluster = TestCluster()
         try cluster.raiseLevel(to: 6)
         let bad = changes + [.roles(user: "ANONYMOUS", ["r"])]

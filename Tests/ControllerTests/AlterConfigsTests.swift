@@ -52,7 +52,7 @@ import Testing
         #expect(cluster.image.configs.isEmpty)
     }
 
-    @Test mutating func whatChangesNothingIsNotWritten() throws {
+    @Test mutating func unchangedValueWritesNoRecord() throws {
         try alter(.topic("t"), "retention.ms", .set("5"))
         let records = cluster.log.count
         try alter(.topic("t"), "retention.ms", .set("5"))
@@ -74,7 +74,7 @@ import Testing
         #expect(refused(.topic("t"), "retention.ms", .append("5")).contains("is not a list"))
     }
 
-    @Test mutating func oneBadChangeSpoilsAll() throws {
+    @Test mutating func oneInvalidChangeRejectsAll() throws {
         let image = cluster.image
         #expect(
             refusal {
@@ -97,7 +97,7 @@ import Testing
         #expect(cluster.image == image)
     }
 
-    @Test func refusalsSayWhatToDo() {
+    @Test func errorsNameTheNextStep() {
         #expect(refused(.topic("t"), "retention.m", .set("5")).contains("'retention.ms'"))
         #expect(
             refused(.broker(1), "replica.lag.time", .delete).contains("'replica.lag.time.max.ms'"))
@@ -151,7 +151,7 @@ import Testing
         #expect(cluster.image.settings(of: .broker(2)).maxReplicaLag == .seconds(30))
     }
 
-    @Test mutating func configsOfAnUnregisteredBrokerGoWithIt() throws {
+    @Test mutating func unregisteringABrokerRemovesItsConfigs() throws {
         try cluster.start(4)
         try alter(.broker(4), "replica.lag.time.max.ms", .set("1000"))
         cluster.kill(4)
@@ -161,7 +161,7 @@ import Testing
 
     // MARK: Descriptions
 
-    @Test mutating func descriptionTellsValueSourceAndDefault() throws {
+    @Test mutating func describeReturnsValueSourceAndDefault() throws {
         let name = "segment.bytes"
         func expect(_ value: String, _ source: ConfigEntry.Source, _ fallback: String) throws {
             let entry = try entry(.topic("t"), name)
@@ -178,7 +178,7 @@ import Testing
         #expect(try entry(.topic("t"), "min.insync.replicas").value == "2")
     }
 
-    @Test func descriptionOfAllIsSortedAndHoldsWhatAppliesOnly() throws {
+    @Test func describeAllIsSortedAndListsOnlyApplicableConfigs() throws {
         func names(_ resource: ConfigResource) throws -> [String] {
             try cluster.image.describeConfigs(of: resource, options: cluster.state.options).map(
                 \.name)
@@ -198,7 +198,9 @@ import Testing
         // A default that depends on other settings describes the dependency.
         let derived = ["min.insync.replicas", "default.replication.factor"]
         for definition in ConfigDefinition.all where !derived.contains(definition.name) {
-            #expect(definition.problem(with: definition.defaultValue) == nil, "\(definition.name)")
+            #expect(
+                definition.validationError(for: definition.defaultValue) == nil,
+                "\(definition.name)")
         }
     }
 
@@ -247,7 +249,7 @@ import Testing
         #expect(try !isRefused("3", cluster.state))
     }
 
-    @Test mutating func higherMinimumMakesNobodyEligible() throws {
+    @Test mutating func higherMinISRAddsNoELRMembers() throws {
         try alter(.topic("t"), "min.insync.replicas", .set("1"))
         cluster.kill(2)
         cluster.kill(3)

@@ -26,7 +26,7 @@ import Testing
         #expect(state.eligibleLeaderReplicas == [2, 3])
     }
 
-    @Test mutating func answerTellsTheNewState() throws {
+    @Test mutating func responseHasTheNewState() throws {
         let outcome = try #require(cluster.commit(try cluster.alter("t", isr: [1, 2, 3])).first)
         #expect(outcome.error == nil)
         #expect(try outcome.state == cluster.partition("t"))
@@ -43,7 +43,7 @@ import Testing
             cluster.alterError(try cluster.alter("t", isr: [1], leaderEpoch: 1)) == .notController)
     }
 
-    @Test mutating func onlyTheLeaderMayAskAndStaysInTheIsr() throws {
+    @Test mutating func onlyTheLeaderMayProposeAndMustStayInTheISR() throws {
         #expect(
             cluster.alterError(try cluster.alter("t", isr: [1, 2], by: 2)) == .notLeaderOrFollower)
         #expect(cluster.alterError(try cluster.alter("t", isr: [2])) == .invalidRequest)

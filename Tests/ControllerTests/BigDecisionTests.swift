@@ -6,7 +6,7 @@ import Testing
 @testable import Controller
 
 /// Changes that span several batches, with a batch size of only a few records.
-@Suite struct BigDecisionTests {
+@Suite struct MultiBatchChangeTests {
     private static let partitions = 30
 
     /// Brokers 1 to 3; broker 1 leads all of `t` and is the only replica of all of `single`.
@@ -93,7 +93,7 @@ import Testing
         #expect(cut.image.leaderCount(of: 1) == Self.partitions)
     }
 
-    @Test func decisionThatMayNotBeSplitIsRefusedWhenItIsTooLarge() throws {
+    @Test func oversizedAtomicChangeIsRejected() throws {
         var cluster = try cluster()
         #expect(refusal { try cluster.create("u", partitions: 30) } == .recordListTooLarge)
         try cluster.create("u", partitions: 2)

@@ -67,7 +67,7 @@ import Testing
         #expect(test.received[3]?.reason.contains("localhost:9003 by broker 1, 2") == true)
         #expect(test.problems.count == 1)
         let outcomes = try test.cluster.state.electLeaders(ElectionRequest(kind: .preferred)).reply
-        #expect(outcomes.map(\.refusal?.code) == [.preferredLeaderNotAvailable])
+        #expect(outcomes.map(\.failure?.code) == [.preferredLeaderNotAvailable])
         try test.cluster.create("new", assignments: [[3, 1]])
         #expect(try test.cluster.partition("new").leader == 1)
 
@@ -99,12 +99,12 @@ import Testing
         #expect(test.ready == [1, 2, 3])
     }
 
-    @Test mutating func aLeaderGivesWayOnlyToABrokerThatIsAsReadyAndNeverToAFailingOne() throws {
+    @Test mutating func leaderYieldsOnlyToAnEquallyReadyBroker() throws {
         try restart(3)
         try restart(2)
         let topic = try #require(test.cluster.image.topic(named: "t"))
         let state = try test.cluster.partition("t")
-        func givesWayToBroker3(_ leader: NodeID, _ readiness: BrokerReadiness) -> Bool {
+        func yieldsToBroker3(_ leader: NodeID, _ readiness: BrokerReadiness) -> Bool {
             var state = state
             state.leader = leader
             var update = PartitionUpdate(
@@ -117,14 +117,14 @@ import Testing
         let unproven = test.cluster.state.readiness
         #expect(unproven.rank(of: 1) == .ready)
         #expect(unproven.rank(of: 2) == .unproven && unproven.rank(of: 3) == .unproven)
-        #expect(!givesWayToBroker3(1, unproven))
-        #expect(givesWayToBroker3(2, unproven))
+        #expect(!yieldsToBroker3(1, unproven))
+        #expect(yieldsToBroker3(2, unproven))
 
         test.isCut = { $1 != 1 }
         try test.run(for: .seconds(1))
         let failing = test.cluster.state.readiness
         #expect(failing.rank(of: 2) == .failing && failing.rank(of: 3) == .failing)
-        #expect(!givesWayToBroker3(2, failing))
+        #expect(!yieldsToBroker3(2, failing))
     }
 
     @Test mutating func aFailoverPrefersAReadyReplicaAndFallsBackToAnyOther() throws {
@@ -153,7 +153,7 @@ import Testing
         #expect(try test.cluster.partition("alone").leader == 3)
     }
 
-    @Test mutating func aBrokerThatIsCutOffDoesNotMakeTheOthersUnready() throws {
+    @Test mutating func isolatedBrokerDoesNotMakeTheOthersUnready() throws {
         test.isCut = { $0 == 1 || $1 == 1 }
         try restart(3)
         try test.run(for: .seconds(20))

@@ -17,7 +17,7 @@ import Testing
         #expect(try cluster.replayed().brokers[1]?.epoch == cluster.epoch(1))
     }
 
-    @Test func sameIncarnationAskingAgainKeepsItsEpoch() throws {
+    @Test func retriedRegistrationKeepsItsEpoch() throws {
         var cluster = TestCluster()
         let request = cluster.request(1)
         let epoch = try cluster.register(request)
@@ -46,7 +46,7 @@ import Testing
         #expect(cluster.epoch(1) > epoch)
     }
 
-    @Test func proofOfACleanStopEndsTheOldSessionAtOnce() throws {
+    @Test func cleanShutdownEndsTheOldSessionAtOnce() throws {
         var cluster = try TestCluster(brokers: 1)
         try cluster.register(cluster.request(1, previous: cluster.epoch(1)))
         #expect(cluster.isFenced(1) == true)
@@ -93,7 +93,7 @@ import Testing
         #expect(cluster.isFenced(2) == false)
     }
 
-    @Test("B8") func brokerThatWasThoughtDeadServesAgainWithItsNextHeartbeat() throws {
+    @Test("B8") func fencedBrokerIsUnfencedByItsNextHeartbeat() throws {
         var cluster = try TestCluster(brokers: 2)
         cluster.kill(1)
         #expect(cluster.isFenced(1) == true)
@@ -108,7 +108,7 @@ import Testing
         #expect(cluster.isFenced(1) == true)
     }
 
-    @Test("Q25") func controllerThatStoodStillFencesNobodyForIt() throws {
+    @Test("Q25") func controllerPauseFencesNoBroker() throws {
         var cluster = try TestCluster(brokers: 3)
         try cluster.pass(.seconds(1), alive: [1, 2, 3])
         cluster.now = cluster.now + .seconds(10)
@@ -120,7 +120,7 @@ import Testing
     }
 
     @Test("A controller that pauses repeatedly still detects a dead broker")
-    func controllerThatStandsStillOften() throws {
+    func repeatedControllerPauses() throws {
         var cluster = try TestCluster(brokers: 2)
         for _ in 0..<10 {
             cluster.now = cluster.now + .seconds(2)
@@ -130,7 +130,7 @@ import Testing
         #expect(cluster.isFenced(1) == true && cluster.isFenced(2) == false)
     }
 
-    @Test func newControllerGivesEveryServingBrokerAFullSession() throws {
+    @Test func newControllerGivesEveryUnfencedBrokerAFullSession() throws {
         var cluster = try TestCluster(brokers: 2)
         try cluster.pass(.milliseconds(2900))
         try cluster.failOver()

@@ -27,7 +27,7 @@ import Testing
         #expect(try cluster.heartbeat(1, wantsShutdown: true).shouldShutDown)
     }
 
-    @Test("B6") func shutdownGoesOnUnderANewController() throws {
+    @Test("B6") func shutdownResumesUnderANewController() throws {
         var cluster = try TestCluster(brokers: 3)
         try cluster.create("t", assignments: [[1, 2, 3]])
         try cluster.heartbeat(1, wantsShutdown: true)

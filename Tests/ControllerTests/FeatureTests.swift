@@ -30,14 +30,15 @@ import Testing
         return cluster
     }
 
-    private func update(_ cluster: inout TestCluster, _ level: Int32?, _ heard: HeardLevels) throws
+    private func update(_ cluster: inout TestCluster, _ level: Int32?, _ reported: ReportedLevels)
+        throws
     {
         let result = try cluster.state.updateFeatures(
-            [FeatureUpdate(name: name, level: level)], heard: heard)
+            [FeatureUpdate(name: name, level: level)], reported: reported)
         cluster.commit(result)
     }
 
-    @Test func firstLevelIsWrittenDownOnce() {
+    @Test func initialLevelIsRecordedOnce() {
         var cluster = TestCluster()
         cluster.commit(cluster.state.takeOver())
         cluster.commit(cluster.state.takeOver())
@@ -47,54 +48,54 @@ import Testing
 
     @Test func levelRisesOnceEveryNodeSupportsIt() throws {
         var cluster = try cluster()
-        try update(&cluster, 7, HeardLevels(voters: [100: 6...7]))
+        try update(&cluster, 7, ReportedLevels(voters: [100: 6...7]))
         #expect(cluster.image.featureLevel == 7)
         let records = cluster.log.count
-        try update(&cluster, 7, HeardLevels())
+        try update(&cluster, 7, ReportedLevels())
         #expect(cluster.log.count == records)
     }
 
     @Test func withoutALevelItIsTheHighestThatEveryNodeSupports() throws {
         var cluster = try cluster()
         try cluster.start(3, levels: 1...6)
-        try update(&cluster, nil, HeardLevels(voters: [100: 6...7]))
+        try update(&cluster, nil, ReportedLevels(voters: [100: 6...7]))
         #expect(cluster.image.featureLevel == 6)
         cluster.kill(3)
         try cluster.start(3)
-        try update(&cluster, nil, HeardLevels(voters: [100: 6...7]))
+        try update(&cluster, nil, ReportedLevels(voters: [100: 6...7]))
         #expect(cluster.image.featureLevel == 7)
     }
 
-    @Test func voterThatWasNotHeardFromOrIsTooOldHoldsTheLevelBack() throws {
+    @Test func unreportedOrOldVoterBlocksTheUpgrade() throws {
         var cluster = try cluster()
         let silent = message {
-            try update(&cluster, 7, HeardLevels(voters: [100: 6...7, 101: nil]))
+            try update(&cluster, 7, ReportedLevels(voters: [100: 6...7, 101: nil]))
         }
         #expect(try #require(silent).contains("controller 101 has not reported"))
         let old = message {
-            try update(&cluster, 7, HeardLevels(voters: [100: 6...7, 101: 1...6]))
+            try update(&cluster, 7, ReportedLevels(voters: [100: 6...7, 101: 1...6]))
         }
         #expect(
             try #require(old).contains("controller 101 supports metadata.version levels 1 to 6"))
         #expect(cluster.image.featureLevel == 6)
     }
 
-    @Test func brokerThatIsTooOldHoldsTheLevelBack() throws {
+    @Test func oldBrokerBlocksTheUpgrade() throws {
         var cluster = try cluster()
         try cluster.start(3, levels: 1...6)
-        let heard = HeardLevels(voters: [100: 6...7])
-        let old = message { try update(&cluster, 7, heard) }
+        let reported = ReportedLevels(voters: [100: 6...7])
+        let old = message { try update(&cluster, 7, reported) }
         #expect(try #require(old).contains("broker 3 supports metadata.version levels 1 to 6"))
     }
 
-    @Test func brokerWhoseRegistrationHasNoLevelsHasToBeHeardFrom() throws {
+    @Test func brokerRegisteredWithoutLevelsMustReportThem() throws {
         var cluster = try cluster()
         var registration = try #require(cluster.image.brokers[1])
         registration.featureLevels = nil
         try cluster.commitAndFailOver([[.registerBroker(registration)]])
-        let unknown = message { try update(&cluster, 7, HeardLevels()) }
+        let unknown = message { try update(&cluster, 7, ReportedLevels()) }
         #expect(try #require(unknown).contains("broker 1 has not reported"))
-        try update(&cluster, 7, HeardLevels(observers: [1: 6...7]))
+        try update(&cluster, 7, ReportedLevels(observers: [1: 6...7]))
         #expect(cluster.image.featureLevel == 7)
     }
 
@@ -105,14 +106,14 @@ import Testing
         #expect(try cluster.replayed() == cluster.image)
     }
 
-    @Test func levelNeverGoesBackNorBeyondThisRelease() throws {
+    @Test func downgradeAndUnsupportedLevelAreRejected() throws {
         var cluster = try cluster()
-        let heard = HeardLevels(voters: [100: 1...9])
+        let reported = ReportedLevels(voters: [100: 1...9])
         #expect(
-            try #require(message { try update(&cluster, 0, heard) }).contains(
+            try #require(message { try update(&cluster, 0, reported) }).contains(
                 "cannot be downgraded"))
         let next = MetadataFeatures.supported.upperBound + 1
-        let beyond = message { try update(&cluster, next, heard) }
+        let beyond = message { try update(&cluster, next, reported) }
         #expect(try #require(beyond).contains("is not supported by this release"))
     }
 
@@ -120,20 +121,21 @@ import Testing
         let cluster = try cluster()
         let unknown = message {
             _ = try cluster.state.updateFeatures(
-                [FeatureUpdate(name: "metadata.versoin", level: 1)], heard: HeardLevels())
+                [FeatureUpdate(name: "metadata.versoin", level: 1)], reported: ReportedLevels())
         }
         #expect(try #require(unknown).contains("did you mean 'metadata.version'"))
         let twice = refusal {
             _ = try cluster.state.updateFeatures(
-                [FeatureUpdate(name: name), FeatureUpdate(name: name)], heard: HeardLevels())
+                [FeatureUpdate(name: name), FeatureUpdate(name: name)], reported: ReportedLevels())
         }
         #expect(twice == .invalidRequest)
     }
 
-    @Test func descriptionTellsTheLevelAndWhatAllNodesSupport() throws {
+    @Test func describeReturnsFinalizedAndSupportedLevels() throws {
         var cluster = try cluster()
         try cluster.start(3, levels: 1...6)
-        let described = cluster.state.describeFeatures(heard: HeardLevels(voters: [100: 6...7]))
+        let described = cluster.state.describeFeatures(
+            reported: ReportedLevels(voters: [100: 6...7]))
         #expect(
             described == [
                 FeatureDescription(name: name, finalizedLevel: 6, supportedLevels: 6...6)
@@ -152,7 +154,7 @@ import Testing
         try cluster.register(cluster.request(3, levels: 7...8))
     }
 
-    @Test func levelBeyondThisReleaseStopsWhoeverReadsIt() {
+    @Test func unsupportedLevelFailsToApply() {
         var image = MetadataImage()
         let newest = MetadataFeatures.supported.upperBound
         let error = MetadataError.unsupportedFeature(name, level: newest + 1, supported: newest)

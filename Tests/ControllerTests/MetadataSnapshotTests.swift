@@ -16,7 +16,7 @@ import Testing
 
     /// Image equality also covers the derived indexes.
     @Test(arguments: 1...20)
-    func recordsOfAnImageMakeItAgain(_ seed: Int) throws {
+    func snapshotRecordsRebuildTheImage(_ seed: Int) throws {
         var random = SeededGenerator(seed: UInt64(seed))
         var cluster = TestCluster(seed: UInt64(seed))
         for round in 0..<10 {
@@ -79,7 +79,7 @@ import Testing
         #expect(image.nextOffset == 0 && image.featureLevel == 1)
     }
 
-    @Test func recordThatMakesNoSenseIsNamed() {
+    @Test func invalidRecordIsNamed() {
         let topic = TopicID(high: 1, low: 1)
         let records: [MetadataRecord] = [
             .partition(
@@ -91,7 +91,7 @@ import Testing
         }
     }
 
-    @Test func hashTellsImagesApartAndIgnoresWhereTheLogEnds() throws {
+    @Test func hashDistinguishesImagesAndIgnoresTheOffset() throws {
         var cluster = try TestCluster(brokers: 3)
         try cluster.create("t", partitions: 2)
         var later = cluster.image

@@ -111,10 +111,10 @@ import Testing
         #expect(try eligible == [2])
     }
 
-    @Test mutating func registrationTakesAllMarksAwayInTheSameBatch() throws {
+    @Test mutating func registrationClearsOfflineMarksInTheSameBatch() throws {
         try cluster.create("u", assignments: [[2, 1]])
         try cluster.report(2, .offline, "t")
-        try cluster.report(2, .damaged, "u")
+        try cluster.report(2, .corrupt, "u")
         #expect(cluster.image.offlineCount(of: 2) == 2)
         try cluster.stop(2)
         #expect(cluster.image.offlineCount(of: 2) == 2)
@@ -128,7 +128,7 @@ import Testing
         #expect(try cluster.replayed() == cluster.image)
     }
 
-    @Test mutating func sameIncarnationAskingAgainKeepsItsMarks() throws {
+    @Test mutating func retriedRegistrationKeepsOfflineMarks() throws {
         let request = cluster.request(2, previous: .none, directories: Self.directories)
         cluster.kill(2)
         try cluster.register(request)

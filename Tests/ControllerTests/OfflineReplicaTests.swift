@@ -36,7 +36,7 @@ import Testing
         #expect(try state.leaderEpoch == 0 && state.partitionEpoch == 1)
     }
 
-    @Test("C9, D8") mutating func replicaOnAFullDiskGivesWayAndLeadsWhileNobodyElseCould() throws {
+    @Test("C9, D8") mutating func replicaOnAFullDiskLeadsOnlyAsALastResort() throws {
         #expect(try cluster.report(1, .full, "t").newlyOffline == 1)
         #expect(try state.leader == 2 && state.isr == [2, 3] && state.offlineReplicas == [1])
         try cluster.report(2, .full, "t")
@@ -52,7 +52,7 @@ import Testing
     }
 
     @Test mutating func reportsMayBeRepeated() throws {
-        for state in [.offline, .damaged, .full, .online] as [ReplicaReport.State] {
+        for state in [.offline, .corrupt, .full, .online] as [ReplicaReport.State] {
             try cluster.report(1, state, "t")
             let records = cluster.log.count
             let reply = try cluster.report(1, state, "t")
@@ -78,40 +78,40 @@ import Testing
         #expect(try state.leader == 3 && state.isr == [3] && state.offlineReplicas == [])
     }
 
-    @Test("P3") mutating func damagedReplicaIsNoCandidateNextToALiveOne() throws {
+    @Test("P3") mutating func corruptReplicaIsNoCandidateBesideALiveOne() throws {
         cluster.kill(1)
-        #expect(try cluster.report(2, .damaged, "t").damaged == 1)
+        #expect(try cluster.report(2, .corrupt, "t").corrupt == 1)
         #expect(try state.leader == 3 && state.isr == [3] && state.offlineReplicas == [2])
         #expect(try state.eligibleLeaderReplicas == [])
     }
 
-    @Test("P3") mutating func replicaThatWasOfflineAndIsFoundDamagedLeavesTheElr() throws {
+    @Test("P3") mutating func offlineReplicaFoundCorruptLeavesTheELR() throws {
         cluster.kill(1)
         try cluster.report(2, .offline, "t")
         #expect(try state.eligibleLeaderReplicas == [2])
-        try cluster.report(2, .damaged, "t")
+        try cluster.report(2, .corrupt, "t")
         #expect(try state.leader == 3 && state.eligibleLeaderReplicas == [])
         #expect(try state.offlineReplicas == [2])
     }
 
-    @Test mutating func damagedReplicaIsKeptWhileNoBetterOneIsLive() throws {
+    @Test mutating func corruptReplicaIsKeptWhileNoBetterOneIsLive() throws {
         for id in [1, 2, 3] as [NodeID] { cluster.kill(id) }
         #expect(try state.eligibleLeaderReplicas == [2, 3])
-        try cluster.report(3, .damaged, "t")
+        try cluster.report(3, .corrupt, "t")
         #expect(try state.eligibleLeaderReplicas == [2, 3])
         // The other candidate returns and leads, so the repeated report now takes effect.
         try cluster.heartbeat(3)
         #expect(try state.leader == nil)
         try cluster.heartbeat(2)
         #expect(try state.leader == 2 && state.eligibleLeaderReplicas == [3])
-        try cluster.report(3, .damaged, "t")
+        try cluster.report(3, .corrupt, "t")
         #expect(try state.eligibleLeaderReplicas == [] && state.offlineReplicas == [3])
     }
 
-    @Test mutating func candidatesThatAreOfflineDoNotMakeADamagedOneLeave() throws {
+    @Test mutating func offlineCandidatesDoNotEvictACorruptOne() throws {
         cluster.kill(1)
         try cluster.report(2, .offline, "t")
-        try cluster.report(3, .damaged, "t")
+        try cluster.report(3, .corrupt, "t")
         #expect(try state.leader == nil && state.eligibleLeaderReplicas == [2, 3])
         #expect(try state.offlineReplicas == [2, 3])
     }
@@ -119,8 +119,8 @@ import Testing
     @Test("C10") mutating func offlineReplicaIsNotEvenElectedUncleanly() throws {
         try cluster.create(
             "u", configs: ["unclean.leader.election.enable": "true"], assignments: [[1, 2]])
-        try cluster.report(1, .damaged, "u")
-        try cluster.report(2, .damaged, "u")
+        try cluster.report(1, .corrupt, "u")
+        try cluster.report(2, .corrupt, "u")
         let both = try cluster.partition("u")
         #expect(both.leader == nil && both.offlineReplicas == [1, 2])
         #expect(both.eligibleLeaderReplicas == [2])
@@ -141,7 +141,7 @@ import Testing
         #expect(cluster.alterError(try cluster.alter("t", isr: [1, 2, 3])) == nil)
     }
 
-    @Test("C1, C11") mutating func whatAReportNamesWrongIsRefusedByItself() throws {
+    @Test("C1, C11") mutating func invalidReportEntriesAreRejectedIndividually() throws {
         let known = TopicPartition(
             topic: try #require(cluster.image.topicIDs["t"]), partition: 0)
         let single = TopicPartition(
@@ -183,10 +183,10 @@ import Testing
         #expect(cluster.image.offlineCount(of: 1) == 0)
     }
 
-    @Test func marksAreOfReplicasThatNeitherLeadNorAreInSync() {
+    @Test func offlineReplicasNeitherLeadNorAreInSync() {
         func rule(_ offline: [NodeID], isr: [NodeID] = [1], leader: NodeID? = 1) -> String? {
             PartitionState(replicas: [1, 2], isr: isr, offlineReplicas: offline, leader: leader)
-                .brokenRule
+                .violatedInvariant
         }
         #expect(rule([2]) == nil)
         #expect(rule([1, 2], isr: [], leader: nil) == nil)

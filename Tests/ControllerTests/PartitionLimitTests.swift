@@ -51,7 +51,7 @@ struct PartitionLimitTests {
         #expect(!problems.contains { $0.contains("max.broker.partitions") })
     }
 
-    @Test mutating func aPrincipalHasItsPartAlsoAfterAFailover() throws {
+    @Test mutating func principalLimitSurvivesAFailover() throws {
         #expect(refusal("a", 50, of: alice) == nil)
         try cluster.failOver()
         #expect(cluster.image.topic(named: "a")?.owner == alice)

@@ -10,7 +10,7 @@ import Testing
 /// Every commit checks C3 and C7 to C9; see `TestCluster`.
 @Suite struct RandomCommandTests {
     @Test(arguments: 1...20)
-    func rulesHoldAndReplayGivesTheSameImage(_ seed: Int) throws {
+    func invariantsHoldAndReplayGivesTheSameImage(_ seed: Int) throws {
         var random = SeededGenerator(seed: UInt64(seed))
         var cluster = TestCluster(seed: UInt64(seed))
         try cluster.raiseLevel(to: 6)
@@ -20,16 +20,16 @@ import Testing
 
     /// Batches of a few records each; some of them never get into the log.
     @Test(arguments: 1...20)
-    func rulesHoldBetweenTheBatchesOfADecisionAndAfterLosingSome(_ seed: Int) throws {
+    func invariantsHoldBetweenBatchesAndAfterLosingSome(_ seed: Int) throws {
         var random = SeededGenerator(seed: UInt64(seed))
         var cluster = TestCluster(seed: UInt64(seed))
-        cluster.cuts = SeededGenerator(seed: UInt64(seed))
+        cluster.batchLoss = SeededGenerator(seed: UInt64(seed))
         try cluster.raiseLevel(to: 6)
         for id in 1...5 as ClosedRange<Int32> { try cluster.start(NodeID(id)) }
         for number in 0..<4 { try cluster.create("t\(number)", partitions: 6) }
         cluster.limitBatches(to: 300)
         for _ in 0..<150 { try cluster.step(&random) }
-        #expect(cluster.cutCount > 0, "seed \(seed)")
+        #expect(cluster.batchLossCount > 0, "seed \(seed)")
         #expect(try cluster.replayed() == cluster.image, "seed \(seed)")
     }
 
@@ -156,7 +156,7 @@ extension TestCluster {
     private mutating func reportAtRandom(
         _ broker: NodeID, _ random: inout SeededGenerator
     ) throws {
-        let states: [ReplicaReport.State?] = [.offline, .damaged, .online, .online, nil]
+        let states: [ReplicaReport.State?] = [.offline, .corrupt, .online, .online, nil]
         let state = states.randomElement(using: &random) ?? nil
         let some = image.partitions(on: broker).sorted().filter { _ in
             Int.random(in: 0..<3, using: &random) == 0

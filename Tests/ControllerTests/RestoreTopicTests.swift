@@ -105,7 +105,7 @@ import Testing
     }
 
     @Test("Metadata older than a log elects no leader until the best log is found")
-    func nobodyLeadsByOldMetadata() throws {
+    func staleMetadataElectsNoLeader() throws {
         var cluster = try TestCluster(brokers: 3)
         try cluster.raiseLevel(to: 6)
         let topic = try cluster.create("t", assignments: [[1, 2, 3]])

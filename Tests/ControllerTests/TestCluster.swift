@@ -13,8 +13,8 @@ struct TestCluster {
     private(set) var log: [MetadataRecord] = []
     private var incarnations: UInt64 = 0
     /// Drops the last batches of multi-batch changes, and fails the controller over.
-    var cuts: SeededGenerator?
-    private(set) var cutCount = 0
+    var batchLoss: SeededGenerator?
+    private(set) var batchLossCount = 0
     /// Bytes of the records in the largest batch so far.
     private(set) var largestBatch = 0
 
@@ -41,11 +41,12 @@ struct TestCluster {
 
     /// Sets the level of the metadata's records, with every node known to support it.
     mutating func raiseLevel(to level: Int32, saltKey: [UInt8]? = nil) throws {
-        var heard = HeardLevels(voters: [100: MetadataFeatures.supported])
+        var heard = ReportedLevels(voters: [100: MetadataFeatures.supported])
         for broker in image.brokers.keys { heard.observers[broker] = MetadataFeatures.supported }
         commit(
             try state.updateFeatures(
-                [FeatureUpdate(name: MetadataFeatures.metadataVersion, level: level)], heard: heard,
+                [FeatureUpdate(name: MetadataFeatures.metadataVersion, level: level)],
+                reported: heard,
                 saltKey: saltKey)
         )
     }
@@ -54,8 +55,8 @@ struct TestCluster {
     mutating func commit<Reply>(_ result: ControllerResult<Reply>) -> Reply {
         var committed = state.image
         for (number, batch) in result.batches.enumerated() {
-            if number > 0, isCut() {
-                cutCount += 1
+            if number > 0, losesBatches() {
+                batchLossCount += 1
                 do { try failOver() } catch {
                     Issue.record("no image after losing batches: \(error)")
                 }
@@ -71,7 +72,7 @@ struct TestCluster {
             }
             log += batch
             largestBatch = max(largestBatch, batch.reduce(0) { $0 + $1.encoded().count })
-            checkRules(from: before, to: committed, state.options)
+            checkInvariants(from: before, to: committed, state.options)
         }
         state.adopt(result)
         #expect(state.image == committed)
@@ -84,7 +85,7 @@ struct TestCluster {
         for batch in batches {
             let before = try replayed()
             log += batch
-            checkRules(from: before, to: try replayed(), state.options)
+            checkInvariants(from: before, to: try replayed(), state.options)
         }
         try failOver()
     }
@@ -97,9 +98,9 @@ struct TestCluster {
             image: image, options: options, now: now, generator: state.generator)
     }
 
-    private mutating func isCut() -> Bool {
-        guard var generator = cuts else { return false }
-        defer { cuts = generator }
+    private mutating func losesBatches() -> Bool {
+        guard var generator = batchLoss else { return false }
+        defer { batchLoss = generator }
         return Int.random(in: 0..<4, using: &generator) == 0
     }
 
@@ -272,11 +273,11 @@ struct TestCluster {
 /// Checks C3 and C7 to C9 across two successive images.
 ///
 /// The checks of C8 include that an offline replica is a replica, and neither leads nor is in the ISR.
-func checkRules(from old: MetadataImage, to new: MetadataImage, _ options: ControllerOptions) {
+func checkInvariants(from old: MetadataImage, to new: MetadataImage, _ options: ControllerOptions) {
     for topic in new.topics.values {
         for (number, state) in topic.partitions.enumerated() {
             var name: String { "\(topic.name)-\(number): \(state)" }
-            check(state.brokenRule == nil, "C8 \(name)")
+            check(state.violatedInvariant == nil, "C8 \(name)")
             let minimum = new.minInSyncReplicas(
                 topic: topic.name, replicas: state.settledReplicas.count)
             if state.isr.count >= minimum {

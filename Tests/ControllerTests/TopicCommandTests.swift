@@ -16,7 +16,7 @@ import Testing
         #expect(cluster.image.minInSyncReplicas(topic: "t", replicas: 3) == 2)
     }
 
-    @Test func aRepeatedCommandIsAnsweredLikeTheFirst() throws {
+    @Test func retriedCreateGetsTheSameResponse() throws {
         var cluster = try TestCluster(brokers: 3)
         try cluster.raiseLevel(to: 6)
         let topic = NewTopic(name: "t", request: UniqueID(high: 1, low: 2), partitions: 2)
@@ -37,7 +37,7 @@ import Testing
     }
 
     @Test("C12: a retry that arrives after the deletion creates a different topic")
-    func aLateRepetitionNeverGivesAnIdAgain() throws {
+    func lateRetryNeverReusesATopicID() throws {
         var cluster = try TestCluster(brokers: 3)
         try cluster.raiseLevel(to: 6)
         let topic = NewTopic(name: "t", request: UniqueID(high: 1, low: 2))
@@ -47,7 +47,7 @@ import Testing
         #expect(second.id != first.id)
     }
 
-    @Test func whatGroupsAreRememberedInIsNeitherDeletedNorCutByAge() throws {
+    @Test func offsetsTopicCannotBeDeletedOrLoseCompaction() throws {
         var cluster = try TestCluster(brokers: 1)
         let name = InternalTopics.consumerOffsets
         try cluster.create(name)
@@ -86,7 +86,7 @@ import Testing
         #expect(try cluster.partition("t").replicas.count == 2)
     }
 
-    @Test func configuredDefaultsAreWrittenDown() throws {
+    @Test func configuredDefaultsAreStored() throws {
         var cluster = try TestCluster(brokers: 3) { options in
             options.node.defaultPartitions = 4
             options.node.defaultReplicationFactor = 2
@@ -112,7 +112,7 @@ import Testing
     @Test(arguments: [
         "a", "...", "A.b_c-9", "__cluster_metadata-0", String(repeating: "x", count: 249),
     ])
-    func legalNamesAreTaken(_ name: String) throws {
+    func legalNamesAreAccepted(_ name: String) throws {
         var cluster = try TestCluster(brokers: 1)
         try cluster.create(name)
     }
@@ -131,7 +131,7 @@ import Testing
         #expect(refusal { try empty.create("t") } == .invalidReplicationFactor)
     }
 
-    @Test func aTopicThatIsMadeWhileBrokersAreAwayGetsAllItsReplicas() throws {
+    @Test func topicCreatedWhileBrokersAreDownGetsAllItsReplicas() throws {
         var cluster = try TestCluster(brokers: 3)
         cluster.kill(2)
         cluster.kill(3)

@@ -22,7 +22,7 @@ import Testing
         #expect(try #require(message(["min.isr.replicas": "1"])).contains("'min.insync.replicas'"))
     }
 
-    @Test func veryLongUnknownNamesAreAnsweredToo() {
+    @Test func veryLongUnknownNamesAreRejected() {
         #expect(message([String(repeating: "x", count: 100_000): "1"]) != nil)
     }
 

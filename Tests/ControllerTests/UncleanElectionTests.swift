@@ -28,7 +28,7 @@ import Testing
         try cluster.partition(topic).leader
     }
 
-    private mutating func tell(
+    private mutating func reportLogEnd(
         _ broker: NodeID, epoch: LeaderEpoch, offset: Offset, _ topic: String = "u"
     ) throws {
         try cluster.report(
@@ -37,8 +37,8 @@ import Testing
 
     @Test("L17: the log with the latest epoch wins, and not the first or the longest")
     mutating func bestLogWins() throws {
-        try tell(1, epoch: 1, offset: 100)
-        try tell(2, epoch: 2, offset: 50)
+        try reportLogEnd(1, epoch: 1, offset: 100)
+        try reportLogEnd(2, epoch: 2, offset: 50)
         #expect(cluster.state.electByLogs(now: cluster.now).isEmpty, "others may be about to come")
         try cluster.pass(.seconds(6), alive: [1, 2])
         let state = try cluster.partition("u")
@@ -57,32 +57,32 @@ import Testing
 
     @Test("C10: the election reports the first lost offset, and which replicas may have had more")
     mutating func offsetsThatAreLost() throws {
-        try tell(1, epoch: 1, offset: 100)
-        try tell(2, epoch: 2, offset: 50)
+        try reportLogEnd(1, epoch: 1, offset: 100)
+        try reportLogEnd(2, epoch: 2, offset: 50)
         _ = cluster.state.electByLogs(now: cluster.now)
         let result = cluster.state.electByLogs(now: cluster.now + .seconds(6))
         let choice = LeaderChoice(
-            leader: 2, logEnd: LogEnd(epoch: 2, offset: 50), unheard: [3, 4], isOverdue: true)
+            leader: 2, logEnd: LogEnd(epoch: 2, offset: 50), unreported: [3, 4], isOverdue: true)
         #expect(result.elections.map(\.choice) == [choice])
         let request = ElectionRequest(
             kind: .unclean, partitions: [.init(topic: "t", partition: 0)],
             logEnds: [.init(topic: "t", partition: 0): [1: LogEnd(epoch: 1, offset: 7)]])
         let asked = try cluster.state.electLeaders(request)
         #expect(asked.elections.map(\.choice?.logEnd?.offset) == [7])
-        #expect(asked.elections.map(\.choice?.unheard) == [[2, 3, 4]])
+        #expect(asked.elections.map(\.choice?.unreported) == [[2, 3, 4]])
     }
 
     @Test("The election proceeds as soon as every replica has reported its log end")
-    mutating func allHaveTold() throws {
+    mutating func allHaveReported() throws {
         for id in [3, 4] as [NodeID] {
             try cluster.register(cluster.request(id, directories: [DirectoryID(high: 5, low: 5)]))
             try cluster.report(id, .online, isLost: true, "u")
             try cluster.report(id, .online, isLost: true, "t")
             try cluster.heartbeat(id)
-            try tell(id, epoch: .none, offset: 0)
+            try reportLogEnd(id, epoch: .none, offset: 0)
         }
-        try tell(1, epoch: 3, offset: 7)
-        try tell(2, epoch: 3, offset: 8)
+        try reportLogEnd(1, epoch: 3, offset: 7)
+        try reportLogEnd(2, epoch: 3, offset: 8)
         cluster.commit(cluster.state.electByLogs(now: cluster.now))
         #expect(try leader() == 2 && leader("t") == nil)
     }
@@ -91,13 +91,13 @@ import Testing
         "After a controller failover or a config change, replicas only need to report again"
     )
     mutating func controllerChanges() throws {
-        try tell(1, epoch: 1, offset: 1)
-        try tell(2, epoch: 1, offset: 2)
+        try reportLogEnd(1, epoch: 1, offset: 1)
+        try reportLogEnd(2, epoch: 1, offset: 2)
         try cluster.pass(.seconds(4), alive: [1, 2])
         try cluster.failOver()
         try cluster.pass(.seconds(1), alive: [1, 2])
-        try tell(1, epoch: 1, offset: 1)
-        try tell(2, epoch: 1, offset: 2)
+        try reportLogEnd(1, epoch: 1, offset: 1)
+        try reportLogEnd(2, epoch: 1, offset: 2)
         try cluster.pass(.seconds(3), alive: [1, 2])
         #expect(try leader() == nil)
         try cluster.pass(.seconds(2), alive: [1, 2])
@@ -106,8 +106,8 @@ import Testing
         let alteration = ConfigAlteration(
             name: "unclean.leader.election.enable", operation: .set("true"))
         cluster.commit(try cluster.state.alterConfigs(of: .topic("t"), [alteration]))
-        try tell(1, epoch: 1, offset: 1, "t")
-        try tell(2, epoch: 1, offset: 2, "t")
+        try reportLogEnd(1, epoch: 1, offset: 1, "t")
+        try reportLogEnd(2, epoch: 1, offset: 2, "t")
         try cluster.pass(.seconds(6), alive: [1, 2])
         #expect(try leader("t") == 2)
     }
@@ -122,7 +122,7 @@ import Testing
         }
         #expect(try leader() == nil)
         try cluster.heartbeat(3)
-        for topic in ["u", "t"] { try tell(3, epoch: 0, offset: 1, topic) }
+        for topic in ["u", "t"] { try reportLogEnd(3, epoch: 0, offset: 1, topic) }
         // Broker 4 stays away, and is waited for.
         try cluster.pass(.seconds(21), alive: [1, 2, 3])
         #expect(try leader() == 3 && leader("t") == 3)

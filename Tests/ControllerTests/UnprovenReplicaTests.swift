@@ -21,13 +21,13 @@ import Testing
 
     private func leader() throws -> NodeID? { try cluster.partition("t").leader }
 
-    private mutating func tell(_ broker: NodeID, logEnd offset: Offset) throws {
+    private mutating func reportLogEnd(_ broker: NodeID, logEnd offset: Offset) throws {
         try cluster.report(broker, .online, logEnd: LogEnd(epoch: 0, offset: offset), "t")
     }
 
     private mutating func start(_ broker: NodeID, logEnd offset: Offset) throws {
         try cluster.start(broker)
-        try tell(broker, logEnd: offset)
+        try reportLogEnd(broker, logEnd: offset)
     }
 
     @Test("P2, C9: a replica with an old disk does not lead because it was the first to return")
@@ -68,7 +68,7 @@ import Testing
         // It is unfenced just before it reports its log end.
         try cluster.heartbeat(3)
         try cluster.pass(.seconds(1), alive: [2, 3])
-        try tell(3, logEnd: 100)
+        try reportLogEnd(3, logEnd: 100)
         try cluster.pass(.seconds(1), alive: [2, 3])
         #expect(try leader() == 3)
     }
@@ -104,7 +104,7 @@ import Testing
     }
 
     @Test("Neither a clean restart nor another active controller makes a replica proven")
-    mutating func doubtLasts() throws {
+    mutating func replicaStaysUnproven() throws {
         try start(2, logEnd: 10)
         try cluster.stop(2)
         try cluster.failOver()
@@ -113,14 +113,14 @@ import Testing
     }
 
     @Test("A log end that an earlier incarnation reported does not count")
-    mutating func toldBeforeACrash() throws {
+    mutating func reportedBeforeACrash() throws {
         try start(2, logEnd: 100)
         cluster.kill(2)
         try cluster.start(2)
         try start(3, logEnd: 100)
         try cluster.pass(.seconds(1), alive: [2, 3])
         #expect(try leader() == nil)
-        try tell(2, logEnd: 10)
+        try reportLogEnd(2, logEnd: 10)
         try cluster.pass(.seconds(1), alive: [2, 3])
         #expect(try leader() == 3)
     }

@@ -15,7 +15,7 @@ import Testing
         }
     }
 
-    @Test func fencedBrokerWithoutReplicasIsForgotten() throws {
+    @Test func fencedBrokerWithoutReplicasIsUnregistered() throws {
         var cluster = try TestCluster(brokers: 2)
         cluster.kill(2)
         #expect(message(&cluster, 2) == nil)
@@ -25,14 +25,14 @@ import Testing
         #expect(cluster.isFenced(2) == false)
     }
 
-    @Test func servingBrokerIsNot() throws {
+    @Test func activeBrokerCannotBeUnregistered() throws {
         var cluster = try TestCluster(brokers: 1)
         #expect(try #require(message(&cluster, 1)).contains("stop it before"))
         cluster.now = cluster.now + .seconds(4)
         #expect(try #require(message(&cluster, 1)).contains("not fenced yet"))
     }
 
-    @Test func brokerThatHoldsReplicasIsNot() throws {
+    @Test func brokerWithReplicasCannotBeUnregistered() throws {
         var cluster = try TestCluster(brokers: 3)
         for name in ["a", "b", "c", "d"] { try cluster.create(name, assignments: [[1, 2, 3]]) }
         cluster.kill(3)

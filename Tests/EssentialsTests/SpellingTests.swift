@@ -14,12 +14,12 @@ import Testing
             ("Retention.MS", "retention.ms"), ("max.mesage.byts", "max.message.bytes"),
             ("retention", "retention.ms"), ("min", "min.insync.replicas"),
         ])
-    func aSlipOfTheHandOrABeginningIsRecognised(typed: String, meant: String) {
+    func typoOrPrefixIsRecognized(typed: String, meant: String) {
         #expect(nearest(to: typed, among: known) == meant)
     }
 
     @Test(arguments: ["", "x", "foo", "foo.bar", "compression.type", "replication-factor"])
-    func aNameThatIsLikeNoneIsNotExplainedByOne(typed: String) {
+    func dissimilarNameGetsNoSuggestion(typed: String) {
         #expect(nearest(to: typed, among: known) == nil)
     }
 }

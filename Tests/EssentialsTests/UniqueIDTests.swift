@@ -18,7 +18,7 @@ import Testing
     }
 
     @Test(arguments: ["", "AAAA", "AAAAAAAAAAAAAAAAAAAAAR", "AAAAAAAAAAAAAAAAAAAAA=", "ä"])
-    func whatIsNoIDIsRefused(_ text: String) {
+    func malformedIDIsRejected(_ text: String) {
         #expect(UniqueID(text) == nil)
     }
 

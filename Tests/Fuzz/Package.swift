@@ -74,7 +74,7 @@ let package = Package(
         // Only the token and key parsers.
         .target(
             name: "Identity", dependencies: ["Essentials", "CCrypto", protobuf],
-            sources: ["Cryptography.swift", "SigningKeys.swift", "TokenRules.swift"],
+            sources: ["Cryptography.swift", "SigningKeys.swift", "TokenValidator.swift"],
             swiftSettings: settings),
         .target(
             name: "RPC", dependencies: ["Essentials", nioCore], sources: ["JSONReader.swift"],

@@ -33,7 +33,7 @@ import Testing
         #expect(Self.text(shares) == "a: 1-0 1-1 1-2 2-0 2-1 2-2, b: 1-3 1-4 2-3 2-4")
     }
 
-    @Test func roundRobinGoesOnFromTopicToTopic() {
+    @Test func roundRobinContinuesAcrossTopics() {
         let topics = [Self.topic(1, 3), Self.topic(2, 3)]
         let shares = Assignor.roundRobin.assign(
             AssignmentProblem(
@@ -41,7 +41,7 @@ import Testing
         #expect(Self.text(shares) == "a: 1-0 1-2 2-1, b: 1-1 2-0 2-2")
     }
 
-    @Test func roundRobinPassesOverThoseWhoDoNotSubscribe() {
+    @Test func roundRobinSkipsNonSubscribers() {
         let topics = [Self.topic(1, 1), Self.topic(2, 2), Self.topic(3, 3)]
         let shares = Assignor.roundRobin.assign(
             AssignmentProblem(

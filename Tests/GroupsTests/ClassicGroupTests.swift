@@ -16,7 +16,7 @@ import Testing
         return groups
     }
 
-    @Test func aNewMemberIsToldItsIDFirst() throws {
+    @Test func aNewMemberReceivesItsIDFirst() throws {
         var groups = TestGroups(partitions: 1)
         let call = try groups.sendJoin("one")
         groups.wait(groups.settings.initialRebalanceDelay)
@@ -32,7 +32,7 @@ import Testing
         groups.wait(.milliseconds(400))
         let two = try groups.sendJoin("two")
         groups.wait(.milliseconds(400))
-        #expect(groups.lateAnswers[one] == nil, "each new member gives others more time")
+        #expect(groups.deferredResponses[one] == nil, "each new member gives others more time")
         groups.wait(.milliseconds(100))
         let leader = try groups.joined(one)
         #expect(leader.members.map(\.id) == ["one", "two"])
@@ -41,7 +41,7 @@ import Testing
         #expect(follower.members.isEmpty, "only the leader needs them")
     }
 
-    @Test func aGroupTakesNoMoreThanItsLeaderCanBeTold() throws {
+    @Test func groupMetadataMustFitTheLeadersResponse() throws {
         var groups = TestGroups(partitions: 2)
         var refused = 0
         for number in 0..<70 {
@@ -50,7 +50,7 @@ import Testing
                 join.protocols[0].metadata += [UInt8](repeating: 0, count: 1_000_000)
             }
             // The others wait.
-            guard case .failure(let refusal)? = groups.lateAnswers[call] else { continue }
+            guard case .failure(let refusal)? = groups.deferredResponses[call] else { continue }
             #expect(refusal.code == .groupMaxSizeReached)
             refused += 1
         }
@@ -64,11 +64,11 @@ import Testing
         for call in calls { _ = try groups.joined(call) }
         let follower = groups.sendSync("two", 1)
         groups.wait(.seconds(5))
-        #expect(groups.lateAnswers[follower] == nil)
+        #expect(groups.deferredResponses[follower] == nil)
         #expect(groups.state == .assigning)
     }
 
-    @Test func theAssignmentIsToldAndKept() throws {
+    @Test func theAssignmentIsSentAndStored() throws {
         var groups = try pair()
         #expect(groups.state == .stable)
         #expect(try groups.synced(groups.sendSync("two", 1)) == [1])
@@ -87,7 +87,7 @@ import Testing
             fails(with: .rebalanceInProgress) { _ = try groups.synced(groups.sendSync("one", 1)) })
         try groups.commit("one", 1, partition: 0, offset: 5)
         let one = try groups.sendJoin("one")
-        #expect(groups.lateAnswers[three] == nil)
+        #expect(groups.deferredResponses[three] == nil)
         let two = try groups.sendJoin("two")
         #expect(try groups.joined(one).generation == 2)
         #expect(try groups.joined(two).leader == "one")
@@ -98,7 +98,7 @@ import Testing
         #expect(fails(with: .illegalGeneration) { try groups.beat("one", 1) })
     }
 
-    @Test func whoDoesNotJoinAgainIsOut() throws {
+    @Test func aMemberThatDoesNotRejoinIsRemoved() throws {
         var groups = try pair()
         let three = try groups.sendJoin("three")
         let one = try groups.sendJoin("one")
@@ -112,7 +112,7 @@ import Testing
         #expect(fails(with: .unknownMemberID) { try groups.beat("two", 1) })
     }
 
-    @Test func aMemberThatIsNotHeardOfIsOut() throws {
+    @Test func aMemberIsRemovedWhenItsSessionExpires() throws {
         var groups = try pair()
         groups.wait(.seconds(6))
         try groups.beat("one", 1)
@@ -134,7 +134,7 @@ import Testing
         #expect(try groups.joinAlone("later").generation > 1)
     }
 
-    @Test func anAnswerThatWasLostIsGivenAgain() throws {
+    @Test func aLostResponseIsRepeated() throws {
         var groups = TestGroups(partitions: 1)
         let first = try groups.joinAlone("one")
         #expect(try groups.joined(groups.sendJoin("one")) == first)
@@ -268,7 +268,7 @@ import Testing
     }
 
     /// The classic leader may learn of a topic before the coordinator does.
-    @Test func aTopicThatTheCoordinatorHearsOfLaterStaysWithItsReader() throws {
+    @Test func aTopicUnknownToTheCoordinatorStaysWithItsConsumer() throws {
         var groups = TestGroups(partitions: 2)
         let known = groups.topics.all
         groups.changeTopics { $0.all = [] }
@@ -290,7 +290,7 @@ import Testing
     }
 
     /// A member that identifies topics by name keeps consuming a recreated topic.
-    @Test func aTopicThatIsMadeAgainStaysWithItsReader() throws {
+    @Test func aRecreatedTopicStaysWithItsConsumer() throws {
         var groups = TestGroups(partitions: 1)
         _ = try groups.joinAlone("classic")
         try groups.share(1, leader: "classic", ["classic": [0]])
@@ -328,7 +328,7 @@ import Testing
         #expect(try groups.news("new")?.partitions == [0])
     }
 
-    @Test func nobodySpeaksForAClassicMemberByHeartbeats() throws {
+    @Test func consumerHeartbeatsForAClassicMemberAreRejected() throws {
         var groups = try stable()
         groups.join("new")
         let request = groups.heartbeat(groups.classicIDs["classic"] ?? "", 1, owned: [])
@@ -336,7 +336,7 @@ import Testing
         #expect(try groups.news("new")?.partitions == [])
     }
 
-    @Test func whoDoesNotJoinAgainLosesItsPartitions() throws {
+    @Test func aMemberThatDoesNotRejoinLosesItsPartitions() throws {
         var groups = try stable()
         groups.join("new")
         for _ in 0..<70 {

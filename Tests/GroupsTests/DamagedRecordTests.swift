@@ -5,9 +5,9 @@ import Testing
 @testable import Groups
 
 /// Stored and client-supplied bytes may be arbitrary.
-@Suite struct DamagedRecordTests {
+@Suite struct CorruptRecordTests {
     /// A coordinator that loads corrupt records keeps its invariants and serves members.
-    @Test(arguments: 0..<4) func damagedRecordsStopNoCoordinator(part: UInt64) throws {
+    @Test(arguments: 0..<4) func corruptRecordsStopNoCoordinator(part: UInt64) throws {
         var generator = SeededGenerator(seed: part)
         for _ in 0..<60 {
             let topics = TestTopics(all: [
@@ -25,19 +25,20 @@ import Testing
                 guard let read = try? GroupRecord(encoded) else { continue }
                 groups.replay(read)
             }
-            _ = groups.loaded(now: .zero, wallClock: 0)
+            _ = groups.finishLoading(now: .zero, wallClock: 0)
             groups.checkInvariants()
             var request = MemberHeartbeat(group: "readers", member: "new", epoch: 0)
             request.topics = ["a"]
             let output = groups.step(
-                .join(request, MemberStream(1), releasesAtOnce: false), now: .zero, wallClock: 0)
+                .join(request, MemberStream(1), revokesImmediately: false), now: .zero, wallClock: 0
+            )
             groups.checkInvariants()
             #expect(!output.events.isEmpty)
         }
     }
 
     /// The embedded consumer protocol of classic members.
-    @Test func damagedSubscriptionsAndAssignmentsAreErrors() {
+    @Test func corruptSubscriptionsAndAssignmentsAreErrors() {
         var generator = SeededGenerator(seed: 1)
         let assignment = ConsumerProtocol.encoded(assignment: [
             ConsumerProtocol.Partitions(topic: "a", numbers: [0, 1]),

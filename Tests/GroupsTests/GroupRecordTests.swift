@@ -13,7 +13,7 @@ import Testing
         member.client = ClientIdentity(clientID: "billing", host: "10.0.0.7:50312")
         member.subscription = Subscription(topics: ["a", "b"], pattern: "c.*")
         member.assignor = "mine"
-        member.ownAssignors = ["mine"]
+        member.clientAssignors = ["mine"]
         member.epoch = 7
         member.knownEpoch = 6
         member.assigned = [
@@ -21,19 +21,19 @@ import Testing
         ]
         member.revoking = [TopicPartition(topic: topic, partition: 1)]
         member.target = [TopicPartition(topic: topic, partition: 2)]
-        member.isAway = true
+        member.isTemporarilyAbsent = true
         member.protocols = [ClassicProtocol(name: "range", metadata: [1, 2, 3])]
         member.classicAssignment = [4, 5]
         return member
     }
 
-    private static var head: GroupHead {
-        var head = GroupHead()
+    private static var head: GroupMetadata {
+        var head = GroupMetadata()
         head.epoch = 9
         head.assignmentEpoch = 8
         head.emptySince = 1_700_000_000_000
         head.knownTopics = [topic: 3]
-        head.classic = GroupHead.Classic(
+        head.classic = GroupMetadata.Classic(
             protocolType: "consumer", protocolName: "range", leader: "one")
         return head
     }
@@ -45,7 +45,7 @@ import Testing
                 partition: TopicPartition(topic: topic, partition: 3), topicName: "Grüße",
                 offset: 42, leaderEpoch: 5, metadata: "text", committedAt: 1_700_000_000_000)),
         .offsetRemoved(group: "readers", topicName: "a", partition: 3),
-        .group("readers", head), .group("readers", GroupHead()), .groupRemoved("readers"),
+        .group("readers", head), .group("readers", GroupMetadata()), .groupRemoved("readers"),
         .member(group: "readers", id: "one", member), .memberRemoved(group: "readers", id: "one"),
     ]
 
@@ -71,7 +71,7 @@ import Testing
         #expect(try GroupRecord(StoredRecord(key: [0, 2, 0, 0], value: [])) == nil)
     }
 
-    @Test(arguments: records) func aRecordThatIsCutOffIsDamaged(record: GroupRecord) throws {
+    @Test(arguments: records) func aTruncatedRecordIsCorrupt(record: GroupRecord) throws {
         let encoded = record.encoded()
         for length in 0..<encoded.key.count {
             var damaged = encoded

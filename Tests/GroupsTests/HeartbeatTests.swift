@@ -7,7 +7,7 @@ import Testing
     private func beat(
         _ groups: inout TestGroups, _ member: String, _ epoch: Int32, owned: [Int32]? = nil,
         _ change: (inout MemberHeartbeat) -> Void = { _ in }
-    ) throws -> HeartbeatAnswer {
+    ) throws -> MemberHeartbeatResponse {
         var request = groups.heartbeat(member, epoch, owned: owned)
         if epoch == 0 { request.topics = ["a"] }
         change(&request)
@@ -17,7 +17,7 @@ import Testing
         return answer
     }
 
-    @Test func theAssignmentIsToldWhenItChanges() throws {
+    @Test func theAssignmentIsSentWhenItChanges() throws {
         var groups = TestGroups(partitions: 2)
         let joined = try beat(&groups, "one", 0)
         #expect(joined.assignment?.count == 2)
@@ -41,7 +41,7 @@ import Testing
         #expect(groups.state == .stable)
     }
 
-    @Test func aHeartbeatWhoseAnswerWasLostIsTaken() throws {
+    @Test func aHeartbeatRetriedAfterALostResponseIsAccepted() throws {
         var groups = TestGroups(partitions: 2)
         let one = try beat(&groups, "one", 0)
         let two = try beat(&groups, "two", 0)
@@ -64,7 +64,7 @@ import Testing
             fails(with: .fencedMemberEpoch) { _ = try beat(&groups, "two", two.epoch, owned: []) })
     }
 
-    @Test func whoIsNotHeardOfIsOut() throws {
+    @Test func aMemberIsRemovedWhenItsSessionExpires() throws {
         var groups = TestGroups(partitions: 1)
         let one = try beat(&groups, "one", 0) { $0.sessionTimeout = .seconds(10) }
         groups.wait(.seconds(9))
@@ -76,7 +76,7 @@ import Testing
         #expect(fails(with: .unknownMemberID) { _ = try beat(&groups, "one", one.epoch) })
     }
 
-    @Test func whoLeavesIsOutAtOnce() throws {
+    @Test func aLeavingMemberIsRemovedImmediately() throws {
         var groups = TestGroups(partitions: 1)
         _ = try beat(&groups, "one", 0)
         #expect(try beat(&groups, "one", -1).epoch == -1)
@@ -90,7 +90,7 @@ import Testing
         #expect(try beat(&groups, joined.member, joined.epoch).member == joined.member)
     }
 
-    @Test func aPartitionThatWasNeverHeardOfIsGivenUpByTheNextHeartbeat() throws {
+    @Test func anUnseenPartitionIsRevokedByTheNextHeartbeat() throws {
         var groups = TestGroups(partitions: 2)
         let one = try beat(&groups, "one", 0)
         let two = try beat(&groups, "two", 0)

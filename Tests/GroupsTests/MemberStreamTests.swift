@@ -3,7 +3,7 @@ import Groups
 import Testing
 
 @Suite struct MemberStreamTests {
-    @Test func aMemberWithAStreamNeedNotBeHeardOf() throws {
+    @Test func aMemberWithAStreamNeedsNoHeartbeats() throws {
         var groups = TestGroups(partitions: 1)
         groups.join("one")
         groups.wait(.seconds(100_000))
@@ -11,7 +11,7 @@ import Testing
         #expect(groups.state == .stable)
     }
 
-    @Test func aMemberThatIsGoneMakesRoomAtOnce() throws {
+    @Test func aDeadMemberReleasesItsPartitionsImmediately() throws {
         var groups = TestGroups(partitions: 2)
         let stream = groups.join("one")
         groups.join("two")
@@ -53,7 +53,7 @@ import Testing
     }
 
     /// A disconnected member stops only when its session expires.
-    @Test func aMemberHasItsSessionToGiveUpPartitionsHoweverShortItsRebalanceTimeout() throws {
+    @Test func theRevocationTimeoutIsAtLeastTheSessionTimeout() throws {
         var groups = TestGroups(partitions: 2)
         let stream = groups.join("one") { $0.rebalanceTimeout = .seconds(1) }
         groups.join("two")
@@ -82,7 +82,7 @@ import Testing
         #expect(groups.state == .stable, "the end of the old stream has no effect")
     }
 
-    @Test func aMemberThatJoinsAnewHasNothing() throws {
+    @Test func aRejoiningMemberOwnsNothing() throws {
         var groups = TestGroups(partitions: 2)
         groups.join("one")
         groups.join("two")

@@ -42,7 +42,7 @@ import Testing
     }
 
     /// A simple client processes its stream in order, without looking ahead for a newer epoch.
-    @Test func anEpochOfTheStreamCommitsWhatTheMemberHasHadSince() throws {
+    @Test func anOlderStreamEpochCommitsPartitionsOwnedSinceThen() throws {
         var groups = TestGroups(partitions: 2)
         let other = groups.join("other", releasesAtOnce: true)
         groups.join("one")
@@ -65,7 +65,7 @@ import Testing
         #expect(groups.committed == [kept: 5])
     }
 
-    @Test func aMemberCommitsWhatItIsGivingUpAndNothingThatItGaveUp() throws {
+    @Test func aMemberCommitsRevokingButNotRevokedPartitions() throws {
         var groups = TestGroups(partitions: 2)
         groups.join("one")
         groups.join("two")
@@ -80,7 +80,7 @@ import Testing
         #expect(groups.committed == [goes: 10])
     }
 
-    @Test func whatMakesNoSenseIsRefusedOneByOne() throws {
+    @Test func invalidOffsetsAreRejectedIndividually() throws {
         var groups = TestGroups(partitions: 1)
         #expect(
             fails(with: .unknownTopicOrPartition) { try groups.commit(partition: 1, offset: 0) })
@@ -109,7 +109,7 @@ import Testing
         #expect(groups.committed == [0: 0, 1: 0, 2: 0])
     }
 
-    @Test func aPartitionThatCameWhileNobodyReadIsReadFromItsBeginning() throws {
+    @Test func aPartitionAddedWhileTheGroupWasEmptyIsReadFromItsStart() throws {
         var groups = TestGroups(partitions: 1)
         let stream = groups.join("one")
         groups.step(.streamEnded(stream, isGone: true))
@@ -132,7 +132,7 @@ import Testing
         #expect(groups.committed == [:])
     }
 
-    @Test func aTopicThatIsMadeAgainHasNoOffsets() throws {
+    @Test func aRecreatedTopicHasNoOffsets() throws {
         var groups = TestGroups(partitions: 1)
         try groups.commit(partition: 0, offset: 7)
         groups.changeTopics { topics in
@@ -198,7 +198,7 @@ import Testing
         #expect(groups.coordinator.summaries.isEmpty)
     }
 
-    @Test func offsetsAreDeletedOnlyWhereNobodyReads() throws {
+    @Test func offsetsAreDeletedOnlyForUnsubscribedTopics() throws {
         var groups = TestGroups(partitions: 1, 1)
         try groups.commit(partition: 0, offset: 7)
         groups.join("one") { $0.topics = ["b"] }
@@ -214,7 +214,7 @@ import Testing
     }
 
     @Test(arguments: ["", String(repeating: "x", count: 10_000), "two\nlines"])
-    func namesThatNobodyCanReadAreRefused(name: String) throws {
+    func invalidNamesAreRejected(name: String) throws {
         var groups = TestGroups(partitions: 1)
         let request = OffsetCommitRequest(group: name, entries: [])
         #expect(fails(with: .invalidGroupID) { _ = try groups.call { .commit(request, $0) } })

@@ -45,7 +45,7 @@ import Testing
         try groups.commit("one", one.epoch, partition: one.partitions[0], offset: 1)
     }
 
-    @Test func whoReleasesAtOnceIsNotWaitedFor() throws {
+    @Test func immediateRevocationNeedsNoConfirmation() throws {
         var groups = TestGroups(partitions: 2)
         groups.join("one", releasesAtOnce: true)
         groups.join("two")
@@ -69,7 +69,7 @@ import Testing
         #expect(assignment.partitions.map(\.committed?.offset) == [42])
     }
 
-    @Test func whoDoesNotGiveUpIsOutAfterItsRebalanceTimeout() throws {
+    @Test func aMemberThatDoesNotRevokeIsFencedAtItsRebalanceTimeout() throws {
         var groups = TestGroups(partitions: 2)
         groups.join("slow") { $0.rebalanceTimeout = .seconds(60) }
         groups.join("next")
@@ -81,7 +81,7 @@ import Testing
         #expect(try groups.news("next")?.partitions == [0, 1])
     }
 
-    @Test func whatWasReturnedMeanwhileIsGivenInANewEpoch() throws {
+    @Test func aReturnedPartitionIsAssignedInANewEpoch() throws {
         var groups = TestGroups(partitions: 2)
         groups.join("one")
         let first = try #require(try groups.news("one"))
@@ -96,7 +96,7 @@ import Testing
         #expect(again.epoch > first.epoch)
     }
 
-    @Test func newPartitionsAreSharedOut() throws {
+    @Test func newPartitionsAreAssigned() throws {
         var groups = TestGroups(partitions: 1)
         groups.join("one")
         _ = try groups.news("one")
@@ -125,7 +125,7 @@ import Testing
     }
 
     /// Otherwise every change is sent to all members, and starting them all takes quadratic time.
-    @Test func whatAHugeGroupIsToldGrowsOnlyWithItsSize() throws {
+    @Test func eventsOfAHugeGroupGrowLinearly() throws {
         let count = 300
         var groups = TestGroups(partitions: count)
         groups.checksInvariants = false

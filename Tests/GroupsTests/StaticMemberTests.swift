@@ -73,7 +73,7 @@ import Testing
         request.topics = ["a"]
         _ = try groups.call { .heartbeat(request, $0) }
         groups.join("other")
-        request.epoch = MemberHeartbeat.leavingForAWhile
+        request.epoch = MemberHeartbeat.leavingTemporarily
         _ = try groups.call { .heartbeat(request, $0) }
         #expect(try groups.news("other")?.partitions == [])
         try groups.takeOver()

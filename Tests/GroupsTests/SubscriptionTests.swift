@@ -82,11 +82,11 @@ import Testing
     private func joinWithOwnAssignor(_ groups: inout TestGroups, _ member: String) {
         groups.join(member) {
             $0.assignor = "mine"
-            $0.ownAssignors = ["mine"]
+            $0.clientAssignors = ["mine"]
         }
     }
 
-    @Test func aMemberSharesOutThePartitionsItself() throws {
+    @Test func aClientSideAssignorAssignsThePartitions() throws {
         var groups = TestGroups(partitions: 3)
         joinWithOwnAssignor(&groups, "one")
         let task = try task(groups, "one")
@@ -94,7 +94,7 @@ import Testing
         #expect(task.members.map(\.id) == ["one"])
         let proposal = ProposedAssignment(
             group: groups.group, member: "one", memberEpoch: task.memberEpoch,
-            groupEpoch: task.groupEpoch, shares: ["one": task.partitions])
+            groupEpoch: task.groupEpoch, assignments: ["one": task.partitions])
         #expect(try groups.call { .propose(proposal, $0) } == .done)
         #expect(try groups.news("one")?.partitions == [0, 1, 2])
         #expect(
@@ -108,7 +108,7 @@ import Testing
         for share in [Array(task.partitions.dropLast()), task.partitions + [task.partitions[0]]] {
             let proposal = ProposedAssignment(
                 group: groups.group, member: "one", memberEpoch: task.memberEpoch,
-                groupEpoch: task.groupEpoch, shares: ["one": share])
+                groupEpoch: task.groupEpoch, assignments: ["one": share])
             #expect(fails(with: .invalidRequest) { _ = try groups.call { .propose(proposal, $0) } })
         }
     }

@@ -42,7 +42,7 @@ extension TestGroups {
     }
 
     /// The JoinGroup response, with the members' names instead of their ids.
-    mutating func joined(_ call: UInt64) throws -> ClassicJoined {
+    mutating func joined(_ call: UInt64) throws -> ClassicJoinResponse {
         guard case .classicJoined(var joined) = try answer(call) else {
             throw Failure(.unknownServerError, "not a join response")
         }
@@ -55,7 +55,7 @@ extension TestGroups {
     }
 
     /// Joins an empty group.
-    mutating func joinAlone(_ member: String) throws -> ClassicJoined {
+    mutating func joinAlone(_ member: String) throws -> ClassicJoinResponse {
         let call = try sendJoin(member)
         wait(settings.initialRebalanceDelay)
         return try joined(call)

@@ -23,7 +23,7 @@ struct TestTopics: GroupTopics {
 /// A coordinator, its log, and the members that it talks to.
 struct TestGroups {
     /// The last assignment sent to a member with a stream.
-    struct Told: Equatable {
+    struct SentAssignment: Equatable {
         var epoch: Int32
         var partitions: [Int32]
     }
@@ -44,7 +44,7 @@ struct TestGroups {
     /// The errors that ended streams.
     private(set) var ended: [MemberStream: Failure] = [:]
     /// The responses to parked requests.
-    private(set) var lateAnswers: [UInt64: Result<GroupAnswer, Failure>] = [:]
+    private(set) var deferredResponses: [UInt64: Result<GroupResponse, Failure>] = [:]
     /// The newest of each member.
     private var streams: [String: MemberStream] = [:]
     private var lastNumber: UInt64 = 0
@@ -70,7 +70,7 @@ struct TestGroups {
         coordinator = GroupCoordinator(
             settings: settings, topics: topics, quota: quota, transactionQuota: transactionQuota,
             seed: 1)
-        _ = coordinator.loaded(now: now, wallClock: wallClock)
+        _ = coordinator.finishLoading(now: now, wallClock: wallClock)
     }
 
     static func id(_ index: Int) -> TopicID { TopicID(high: 0, low: UInt64(index + 1)) }
@@ -93,26 +93,26 @@ struct TestGroups {
                 events[stream, default: []].append(event)
             }
         }
-        for (call, result) in output.answers { lateAnswers[call.number] = result }
+        for (call, result) in output.responses { deferredResponses[call.number] = result }
         if checksInvariants { coordinator.checkInvariants() }
     }
 
     /// - Returns: the id of the request, under which a deferred response is recorded.
     @discardableResult
-    mutating func send(_ input: (CallNumber) -> GroupInput) -> UInt64 {
+    mutating func send(_ input: (PendingRequestID) -> GroupInput) -> UInt64 {
         lastNumber += 1
-        step(input(CallNumber(lastNumber)))
+        step(input(PendingRequestID(lastNumber)))
         return lastNumber
     }
 
     @discardableResult
-    mutating func call(_ input: (CallNumber) -> GroupInput) throws -> GroupAnswer {
+    mutating func call(_ input: (PendingRequestID) -> GroupInput) throws -> GroupResponse {
         try answer(send(input))
     }
 
     /// Returns the response to an earlier request.
-    mutating func answer(_ call: UInt64) throws -> GroupAnswer {
-        let answer = lateAnswers.removeValue(forKey: call)
+    mutating func answer(_ call: UInt64) throws -> GroupResponse {
+        let answer = deferredResponses.removeValue(forKey: call)
         return try #require(answer, "the call waits").get()
     }
 
@@ -136,7 +136,7 @@ struct TestGroups {
         for (record, owner) in zip(log, owners) {
             coordinator.replay(try #require(try GroupRecord(record.encoded())), owner: owner)
         }
-        take(coordinator.loaded(now: now, wallClock: wallClock))
+        take(coordinator.finishLoading(now: now, wallClock: wallClock))
     }
 
     mutating func changeTopics(_ change: (inout TestTopics) -> Void) {
@@ -160,7 +160,7 @@ struct TestGroups {
         var request = heartbeat(member, epoch, owned: owned)
         if epoch == 0 { request.topics = ["a"] }
         change(&request)
-        step(.join(request, stream, releasesAtOnce: releasesAtOnce))
+        step(.join(request, stream, revokesImmediately: releasesAtOnce))
         return stream
     }
 
@@ -185,12 +185,12 @@ struct TestGroups {
     /// Returns the member's latest assignment, if there is a new one.
     ///
     /// - Throws: the error that ended its stream.
-    mutating func news(_ member: String) throws -> Told? {
+    mutating func news(_ member: String) throws -> SentAssignment? {
         let stream = try #require(streams[member])
         if let failure = ended[stream] { throw failure }
-        var told: Told?
+        var told: SentAssignment?
         for case .assigned(let assignment) in events.removeValue(forKey: stream) ?? [] {
-            told = Told(
+            told = SentAssignment(
                 epoch: assignment.epoch,
                 partitions: assignment.partitions.map(\.partition.partition))
         }

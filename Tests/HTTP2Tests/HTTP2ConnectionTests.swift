@@ -8,7 +8,7 @@ import Testing
 @Suite struct HTTP2ConnectionTests {
     private let ok = HTTP2Headers([":status": "200"])
 
-    @Test func aRequestAndItsAnswerPassWithTrailers() throws {
+    @Test func aRequestAndResponseRoundTripWithTrailers() throws {
         let pair = try Pair()
         pair.serverOwner.onOpen = { stream, recorder in
             recorder.onEnd = {
@@ -95,7 +95,7 @@ import Testing
         #expect(stream.isWritable)
     }
 
-    @Test func anAnswerBeforeTheRequestIsCompleteStopsTheRequest() throws {
+    @Test func anEarlyResponseStopsTheRequest() throws {
         var settings = HTTP2Settings()
         settings.streamWindow = 70_000
         let pair = try Pair(server: settings)
@@ -115,7 +115,7 @@ import Testing
         #expect(pair.server.streams.isEmpty)
     }
 
-    @Test func aLongHeaderListIsCutAndMarked() throws {
+    @Test func aLongHeaderListIsTruncatedAndFlagged() throws {
         var settings = HTTP2Settings()
         settings.maxHeaderListBytes = 1000
         let pair = try Pair(server: settings)
@@ -128,7 +128,7 @@ import Testing
         #expect(opened.stream.headers.listBytes <= 1000)
     }
 
-    @Test func aGracefulEndLetsRunningStreamsFinishAndTakesNoNewOnes() throws {
+    @Test func gracefulShutdownFinishesOpenStreamsAndRejectsNewOnes() throws {
         let pair = try Pair()
         let (first, running) = try #require(pair.open())
         first.finish()
@@ -180,7 +180,7 @@ import Testing
         #expect(pair.clientOwner.ends == [.local])
     }
 
-    @Test func silenceIsAnsweredWithAPingAndThenTheEnd() throws {
+    @Test func keepAlivePingsAndThenTimesOut() throws {
         var settings = HTTP2Settings()
         settings.keepAliveInterval = .seconds(10)
         settings.keepAliveTimeout = .seconds(5)
@@ -201,7 +201,7 @@ import Testing
         #expect(recorder.ends == [.connectionLost])
     }
 
-    @Test func aPeerIsSilentFromThePingOnThatItHasNotAnswered() throws {
+    @Test func silenceCountsFromTheUnacknowledgedPing() throws {
         let pair = try Pair()
         let client = pair.client
         #expect(client.silentSince == nil)
@@ -222,7 +222,7 @@ import Testing
         #expect(client.silentSince == pair.loop.now)
     }
 
-    @Test func aShorterSilenceEndsTheConnectionOnlyWhileItIsAskedFor() throws {
+    @Test func aSilenceLimitAppliesOnlyWhileItIsSet() throws {
         let pair = try Pair()
         let (_, recorder) = try #require(pair.open())
         try pair.exchange()
@@ -243,11 +243,11 @@ import Testing
         #expect(pair.serverOwner.ends.isEmpty)
         pair.loop.advanceTime(by: .milliseconds(400))
         #expect(pair.serverOwner.ends == [.keepAliveTimeout])
-        #expect(pair.serverOwner.opened.first?.stream.isLeftByPeer == false)
+        #expect(pair.serverOwner.opened.first?.stream.isClosedByPeer == false)
         #expect(recorder.ends.isEmpty)
     }
 
-    @Test func whatCameDuringAPauseIsReadBeforeTheConnectionIsGivenUp() throws {
+    @Test func inputDuringAPauseIsReadBeforeTheKeepAliveTimeout() throws {
         let pair = try Pair()
         pair.server.silenceLimit = .seconds(3)
         pair.loop.advanceTime(by: .seconds(3))
@@ -257,7 +257,7 @@ import Testing
         #expect(pair.serverOwner.ends.isEmpty)
     }
 
-    @Test func aStreamTellsWhetherThePeerHasLeftIt() throws {
+    @Test func aStreamReportsWhetherThePeerClosedIt() throws {
         let pair = try Pair()
         let (cancelled, _) = try #require(pair.open())
         _ = try #require(pair.open())
@@ -271,7 +271,7 @@ import Testing
         pair.server.errorCaught(
             context: try pair.serverChannel.pipeline.syncOperations.context(handler: pair.server),
             error: IOError(errnoCode: ECONNRESET, reason: "read"))
-        #expect(streams.map(\.isLeftByPeer) == [true, false, true])
+        #expect(streams.map(\.isClosedByPeer) == [true, false, true])
     }
 
     @Test func aConnectionMayBeClosedFromInsideACallback() throws {
@@ -294,7 +294,7 @@ import Testing
         }
     }
 
-    @Test func aPeerThatBreaksTheRulesEndsItsConnection() throws {
+    @Test func aProtocolViolationClosesTheConnection() throws {
         let pair = try Pair()
         _ = try #require(pair.open())
         try pair.exchange()

@@ -32,7 +32,7 @@ import Testing
         return bytes
     }
 
-    private func damage(_ bytes: inout [UInt8], _ generator: inout SeededGenerator) {
+    private func corrupt(_ bytes: inout [UInt8], _ generator: inout SeededGenerator) {
         for _ in 0..<Int.random(in: 0...8, using: &generator) where bytes.count > 30 {
             // Mostly past the preface, where the parser is.
             let first = Int.random(in: 0..<10, using: &generator) == 0 ? 0 : 24
@@ -76,7 +76,7 @@ import Testing
         return owner
     }
 
-    @Test(arguments: 0..<40) func damagedInputEndsWell(batch: Int) throws {
+    @Test(arguments: 0..<40) func corruptInputClosesCleanly(batch: Int) throws {
         for seed in (batch * 50)..<(batch * 50 + 50) {
             var generator = SeededGenerator(seed: UInt64(seed))
             var bytes = try conversation(&generator)
@@ -86,7 +86,7 @@ import Testing
                     Array(bytes.prefix(24))
                     + (0..<500).map { _ in UInt8.random(in: 0...255, using: &generator) }
             } else {
-                damage(&bytes, &generator)
+                corrupt(&bytes, &generator)
             }
             let owner = try serve(bytes, &generator)
             #expect(owner.ends.count <= 1, "seed \(seed)")

@@ -23,22 +23,22 @@ import Testing
             serverNonce: isReplayed ? nil : String(nonce.dropFirst(20)))
     }
 
-    @Test func theDialogueOfTheStandardGoesAsItIsWritten() throws {
+    @Test func exchangeMatchesTheRFCExample() throws {
         #expect(try challenge().message == "r=\(nonce),s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096")
         #expect(
-            try challenge().answer(to: last) == "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=")
+            try challenge().respond(to: last) == "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=")
     }
 
-    @Test func aProofIsOfNoUseForAnotherPasswordOrASecondTime() throws {
-        #expect(try challenge(password: "pen").answer(to: last) == nil)
-        #expect(try challenge(isReplayed: true).answer(to: last) == nil)
+    @Test func proofFailsForAnotherPasswordOrOnReplay() throws {
+        #expect(try challenge(password: "pen").respond(to: last) == nil)
+        #expect(try challenge(isReplayed: true).respond(to: last) == nil)
     }
 
-    @Test func allSpellingsOfAPasswordThatFitHaveOneFingerprint() {
+    @Test func equivalentPasswordsHaveOneFingerprint() {
         for mechanism in ScramMechanism.allCases {
             let credential = ScramCredential(mechanism, password: "pw")
             let fingerprint = credential.fingerprint(of: "pw", mechanism)
-            #expect(credential.fits("pw\0", mechanism))
+            #expect(credential.matches("pw\0", mechanism))
             #expect(credential.fingerprint(of: "pw\0", mechanism) == fingerprint)
             #expect(credential.fingerprint(of: "pw2", mechanism) != fingerprint)
             #expect(credential.fingerprint(of: "", mechanism) != fingerprint)
@@ -48,7 +48,7 @@ import Testing
     @Test func anUnknownUsersSaltFollowsFromTheClustersKeyAndTheName() {
         var image = AccessImage()
         func salt(_ user: String = "Kim", nodeKey: UInt8) -> [UInt8] {
-            ScramCredential.madeUp(for: user, .sha256, in: image, saltKey: [nodeKey]).salt
+            ScramCredential.decoy(for: user, .sha256, in: image, saltKey: [nodeKey]).salt
         }
         #expect(salt(nodeKey: 1) == salt(nodeKey: 1) && salt(nodeKey: 1) != salt(nodeKey: 2))
         image.apply(.saltKey([7]))
@@ -69,7 +69,7 @@ import Testing
         }
         var imitated = AccessImage()
         for name in 1...30 {
-            let credential = ScramCredential.madeUp(
+            let credential = ScramCredential.decoy(
                 for: "\(name)", .sha256, in: image, saltKey: [1])
             imitated.apply(.credential(user: "\(name)", .sha256, credential))
         }
@@ -108,17 +108,17 @@ import Testing
     private func user(
         _ token: String, issuer: String = "i", audience: String = "b", at second: Int64 = 1500
     ) -> String? {
-        try? TokenRules(issuer: issuer, audiences: ["x", audience])
+        try? TokenValidator(issuer: issuer, audiences: ["x", audience])
             .check(token, keys: SigningKeys(json: Array(keys.utf8)), now: second * 1000).user.name
     }
 
-    @Test func aTokenHoldsForItsIssuerItsAudienceAndItsTime() {
+    @Test func issuerAudienceAndValidityPeriodAreChecked() {
         #expect(user(token) == "alice")
         #expect(user(token, issuer: "j") == nil && user(token, audience: "c") == nil)
         #expect(user(token, at: 900) == nil && user(token, at: 2100) == nil)
     }
 
-    @Test func aTokenThatWasChangedOrCutAnywhereIsRefused() {
+    @Test func modifiedOrTruncatedTokenIsRejected() {
         for index in token.indices.dropLast() {
             let other = token[index] == "A" ? "B" : "A"
             #expect(user(String(token[..<index]) + other + token[index...].dropFirst()) == nil)
@@ -126,22 +126,22 @@ import Testing
         }
     }
 
-    @Test func aGoodTokenIsRememberedWithItsSignatureUntilItsEndOrOtherKeys() throws {
+    @Test func validTokenIsCachedUntilExpiryOrKeyChange() throws {
         let known = try SigningKeys(json: Array(keys.utf8))
         let renamed = #"{"keys":[{"kid":"2","# + String(keys.dropFirst(10))
         let others = try SigningKeys(json: Array(renamed.utf8))
         let alice = Principal(name: "alice")
         var tokens = VerifiedTokens()
         tokens.add(token, user: alice, end: 2000, keys: known)
-        #expect(tokens.find(token, keys: known, now: 1999) == .good(user: alice, end: 2000))
-        #expect(tokens.find(token + "A", keys: known, now: 1999) == .signedOtherwise)
+        #expect(tokens.find(token, keys: known, now: 1999) == .valid(user: alice, end: 2000))
+        #expect(tokens.find(token + "A", keys: known, now: 1999) == .differentSignature)
         #expect(tokens.find(token, keys: known, now: 2000) == .unknown)
         #expect(tokens.find(token, keys: others, now: 1999) == .unknown)
     }
 
     @Test func claimsAreComparedByTheirBytes() {
         func user(_ claims: String) -> Principal? {
-            let rules = TokenRules(issuer: "K", audiences: ["K", "b"], userClaim: "Key")
+            let rules = TokenValidator(issuer: "K", audiences: ["K", "b"], userClaim: "Key")
             return JSONObject(Array(#"{"exp":9,"n":{"a":":\""},\#(claims)}"#.utf8))
                 .flatMap { try? rules.check($0, now: 0).user }
         }
@@ -154,7 +154,7 @@ import Testing
         #expect(user(#""iss":"K","aud":"K","Key":"eve","\#(k)ey":"Kate""#) == nil)
     }
 
-    @Test func aTokenThatSaysItNeedsNoSignatureIsRefused() {
+    @Test func unsignedTokenIsRejected() {
         #expect(user("eyJhbGciOiJub25lIn0.\(token.split(separator: ".")[1]).") == nil)
     }
 }

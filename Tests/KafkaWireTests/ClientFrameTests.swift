@@ -34,7 +34,7 @@ import Testing
         }
     }
 
-    @Test func whatClientsSendFirstIsReadAndWrittenAgainAsItWas() throws {
+    @Test func capturedClientRequestsRoundTrip() throws {
         #expect(try frames().map(\.client).contains("kafka_python"))
         let hello = try requests(Kafka.ApiVersions.self)
         #expect(hello.contains { $0.softwareName == "kafka-python" })
@@ -56,7 +56,7 @@ import Testing
     }
 
     /// librdkafka sends three bytes too many when it asks for all topics.
-    @Test func bytesAfterTheLastFieldAreNoError() throws {
+    @Test func trailingBytesAreIgnored() throws {
         let request = Kafka.Metadata.Request(topics: nil, allowAutoTopicCreation: false)
         var frame = Kafka.Metadata.frame(
             request, version: 12, correlationID: 7, clientID: "rdkafka"
@@ -76,7 +76,7 @@ import Testing
         #expect(try KafkaRequestHeader(from: &frame).clientID?.utf8.count == 128)
     }
 
-    @Test func aHeaderThatEndsTooEarlyIsRefused() {
+    @Test func aTruncatedHeaderIsRejected() {
         let frame = Kafka.Heartbeat.frame(
             Kafka.Heartbeat.Request(), version: 0, correlationID: 1, clientID: "abc"
         ).joined.body
@@ -88,7 +88,7 @@ import Testing
         }
     }
 
-    @Test func onlyTheHeaderOfAnAnswerAboutVersionsNeverHasTaggedFields() throws {
+    @Test func onlyTheApiVersionsResponseHeaderIsNeverFlexible() throws {
         let versions = Kafka.ApiVersions.frame(
             Kafka.ApiVersions.Response(), version: 4, correlationID: 5
         ).joined

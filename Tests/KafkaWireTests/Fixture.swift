@@ -31,7 +31,8 @@ struct Fixture: Sendable {
 
 extension KafkaAPI {
     /// Reads a message and writes it again.
-    static func again(_ fixture: Fixture, _ bytes: ByteBuffer) throws(KafkaWireError) -> ByteBuffer
+    static func roundTrip(_ fixture: Fixture, _ bytes: ByteBuffer) throws(KafkaWireError)
+        -> ByteBuffer
     {
         let isFlexible = fixture.version >= firstFlexibleVersion
         var reader = KafkaReader(bytes, version: fixture.version, isFlexible: isFlexible)

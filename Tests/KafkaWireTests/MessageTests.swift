@@ -11,9 +11,9 @@ import Testing
         "ShareGroupHeartbeat", "ShareFetch", "ShareAcknowledge",
     ]
 
-    @Test func everyVersionOfEveryAPIIsReadAndWrittenAgainAsItWas() {
+    @Test func everyVersionOfEveryAPIRoundTrips() {
         for fixture in Fixture.all {
-            let again = try? fixture.api.again(fixture, fixture.bytes)
+            let again = try? fixture.api.roundTrip(fixture, fixture.bytes)
             #expect(
                 again == fixture.bytes,
                 "\(fixture.api) \(fixture.version) \(fixture.isRequest ? "request" : "response")")
@@ -27,17 +27,17 @@ import Testing
         }
     }
 
-    @Test func aMessageThatEndsTooEarlyIsRefusedWhereverItEnds() {
+    @Test func everyTruncationIsRejected() {
         for fixture in Fixture.all {
             let accepted = (0..<fixture.bytes.readableBytes).filter { length in
                 let start = fixture.bytes.getSlice(at: 0, length: length) ?? ByteBuffer()
-                return (try? fixture.api.again(fixture, start)) != nil
+                return (try? fixture.api.roundTrip(fixture, start)) != nil
             }
             #expect(accepted == [], "\(fixture.api) \(fixture.version) \(fixture.isRequest)")
         }
     }
 
-    @Test func anyByteMayBeAnything() {
+    @Test func mutatedMessagesNeverCrash() {
         var generator = SeededGenerator(seed: 1)
         for fixture in Fixture.all where fixture.bytes.readableBytes > 0 {
             for _ in 0..<20 {
@@ -48,8 +48,8 @@ import Testing
                     bytes.setInteger(UInt8(byte), at: index)
                 }
                 // Accepted input must round-trip.
-                guard let once = try? fixture.api.again(fixture, bytes) else { continue }
-                let twice = try? fixture.api.again(fixture, once)
+                guard let once = try? fixture.api.roundTrip(fixture, bytes) else { continue }
+                let twice = try? fixture.api.roundTrip(fixture, once)
                 #expect(twice == once)
             }
         }

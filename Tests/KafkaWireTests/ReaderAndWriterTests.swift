@@ -18,7 +18,7 @@ import Testing
     }
 
     @Test(arguments: Kafka.Fetch.versions)
-    func recordsAreSentFromWhereTheyAre(version: Int16) throws {
+    func responseRecordsAreNotCopied(version: Int16) throws {
         let response = response([5000, 0, 3, 5000, 5000])
         let pieces = Kafka.Fetch.frame(response, version: version, correlationID: 9)
         for partition in response.topics[0].partitions {
@@ -37,7 +37,7 @@ import Testing
         #expect(read.topics[0].partitions == response.topics[0].partitions)
     }
 
-    @Test func recordsOfARequestAreAPartOfIt() throws {
+    @Test func requestRecordsAreNotCopied() throws {
         let request = Kafka.Produce.Request(
             topics: [
                 Kafka.Produce.Request.Topic(
@@ -127,7 +127,7 @@ import Testing
         }
     }
 
-    @Test func whatANewerClientAddsIsSkipped() throws {
+    @Test func unknownTaggedFieldsAreSkipped() throws {
         // No tagged fields of the header; all topics, no, no, and two tagged fields with 1 and 0 bytes.
         let body = ByteBuffer(hex: "00" + "00" + "00" + "00" + "02" + "0501ff" + "0700")
         let request = try Kafka.Metadata.request(from: body, version: 12)
@@ -138,7 +138,7 @@ import Testing
         }
     }
 
-    @Test func aTextThatIsTooLongForAnOldVersionIsCut() throws {
+    @Test func aLongStringIsTruncatedInNonFlexibleVersions() throws {
         let long = String(repeating: "é", count: 20_000)
         let response = Kafka.CreateTopics.Response(topics: [.init(name: "t", errorMessage: long)])
         // The last character is split, and is decoded as U+FFFD.
@@ -150,7 +150,7 @@ import Testing
         }
     }
 
-    @Test func whatAVersionDoesNotHaveKeepsItsDefault() throws {
+    @Test func absentFieldsKeepTheirDefaults() throws {
         let request = Kafka.Fetch.Request(sessionEpoch: 3, topics: [.init(name: "t")], rackID: "r")
         var frame = Kafka.Fetch.frame(request, version: 4, correlationID: 1, clientID: nil).joined
             .body

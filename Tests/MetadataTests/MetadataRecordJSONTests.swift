@@ -17,7 +17,7 @@ import Testing
         )
     }
 
-    @Test func whatIsRemovedIsNullAndWhatStaysIsLeftOut() {
+    @Test func removedFieldsAreNullAndUnchangedOnesAreOmitted() {
         let change = PartitionChange(id: Self.partition, leader: PartitionChange.NewLeader.none)
         #expect(
             MetadataRecord.partitionChange(change).json.hasSuffix(
@@ -35,7 +35,7 @@ import Testing
             try JSONSerialization.jsonObject(with: Data(record.json.utf8)) is [String: Any])
     }
 
-    @Test func textFromAnyoneIsEscaped() throws {
+    @Test func untrustedTextIsEscaped() throws {
         let name = "a\"b\\c\n\u{1}\u{2028}é🙂\u{7f}"
         let json = MetadataRecord.topic(id: Self.topic, name: name).json
         let object = try JSONSerialization.jsonObject(with: Data(json.utf8)) as? [String: String]

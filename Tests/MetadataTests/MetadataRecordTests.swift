@@ -98,7 +98,7 @@ import Testing
     ]
 
     @Test(arguments: samples)
-    func decodingGivesBackWhatWasEncoded(_ record: MetadataRecord) throws {
+    func encodingRoundTrips(_ record: MetadataRecord) throws {
         #expect(try MetadataRecord(decoding: record.encoded()) == record)
     }
 
@@ -117,7 +117,7 @@ import Testing
         }
     }
 
-    @Test func damagedBytesGiveAnErrorAndNeverTrap() {
+    @Test func corruptBytesThrowAndNeverTrap() {
         var generator = SeededGenerator(seed: 42)
         for _ in 0..<20_000 {
             guard var bytes = Self.samples.randomElement(using: &generator)?.encoded() else {

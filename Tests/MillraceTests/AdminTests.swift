@@ -47,7 +47,7 @@ import Testing
         }
     }
 
-    @Test func addingAVoterThatIsOneAlreadyIsAnError() async throws {
+    @Test func addingAnExistingVoterIsAnError() async throws {
         try await FakeNode.with { node, admin in
             node.answer("Quorum/AddVoter") { (_: WireAddVoterRequest) in
                 Result<WireAddVoterResponse, Failure>.failure(
@@ -59,7 +59,7 @@ import Testing
         }
     }
 
-    @Test func removingAVoterWhoseAnswerWasLostIsDone() async throws {
+    @Test func removingAVoterSucceedsAfterALostResponse() async throws {
         try await FakeNode.with { node, admin in
             let attempts = Atomic<Int>(0)
             node.answer("Quorum/RemoveVoter") { (_: WireRemoveVoterRequest) in
@@ -80,7 +80,7 @@ import Testing
         }
     }
 
-    @Test func aTransferWithoutATargetGoesToOneVoterHoweverOftenItIsRepeated() async throws {
+    @Test func retriesOfATransferWithoutATargetUseTheSameVoter() async throws {
         try await FakeNode.with { node, admin in
             let attempts = Atomic<Int>(0)
             node.answer("Quorum/DescribeQuorum") { (_: WireDescribeQuorumRequest) in
@@ -133,7 +133,7 @@ import Testing
         }
     }
 
-    @Test func configChangesSayWhoseAndWhat() async throws {
+    @Test func configChangesCarryTheResourceAndKeys() async throws {
         try await FakeNode.with { node, admin in
             node.answer("Admin/AlterConfigs") { (_: WireAlterConfigsRequest) in
                 .success(WireAlterConfigsResponse())
@@ -169,7 +169,7 @@ import Testing
         }
     }
 
-    @Test func aFeatureThatNotEveryNodeWasHeardOfHasNoSupportedLevels() async throws {
+    @Test func aFeatureHasNoSupportedLevelsUntilAllNodesHaveReported() async throws {
         try await FakeNode.with { node, admin in
             node.answer("Admin/DescribeFeatures") { (_: WireDescribeFeaturesRequest) in
                 var known = WireFeatureDescription()
@@ -193,7 +193,7 @@ import Testing
         }
     }
 
-    @Test func theQuorumIsDescribedWithItsLogAndSnapshotIfTheyAreTold() async throws {
+    @Test func theQuorumDescriptionIncludesLogAndSnapshotIfReported() async throws {
         try await FakeNode.with { node, admin in
             node.answer("Quorum/DescribeQuorum") { (_: WireDescribeQuorumRequest) in
                 var answer = WireDescribeQuorumResponse()
@@ -233,7 +233,8 @@ private final class FakeNode: Sendable {
         }
         let logger = Logger(label: "fake") { _ in SwiftLogNoOpLogHandler() }
         let server = try await Listener.start(
-            host: "127.0.0.1", port: 0, doors: [RPCDoor(router, logger: logger)], group: group,
+            host: "127.0.0.1", port: 0, handlers: [RPCHandler(router, logger: logger)],
+            group: group,
             logger: logger)
         let client = try MillraceClient(bootstrap: "127.0.0.1:\(server.port)")
         let result: Result<Void, any Error>

@@ -15,7 +15,7 @@ import Testing
     }
 
     @Test(arguments: ["", "localhost", ":9092", "h:0", "h:65536", "h:x", "::1:9092", "a:1,b"])
-    func refusesWhatIsNoAddress(_ text: String) {
+    func rejectsInvalidAddresses(_ text: String) {
         #expect(throws: MillraceError.self) { try BrokerAddress.list(text) }
     }
 }

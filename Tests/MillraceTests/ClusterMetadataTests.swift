@@ -5,7 +5,7 @@ import Testing
 @testable internal import Millrace
 
 @Suite struct ClusterMetadataTests {
-    @Test func anOlderAnswerDoesNotBringBackAnOldLeader() {
+    @Test func aStaleResponseDoesNotRestoreAnOldLeader() {
         var metadata = ClusterMetadata()
         metadata.merge(.describing("t", leaders: [(leader: 2, epoch: 5)]))
         metadata.merge(.describing("t", leaders: [(leader: 1, epoch: 4)]))
@@ -14,7 +14,7 @@ import Testing
         #expect(metadata.leader(of: 0, in: "t") == nil)
     }
 
-    @Test func aTopicCreatedAgainStartsAfresh() {
+    @Test func aRecreatedTopicStartsWithFreshState() {
         var metadata = ClusterMetadata()
         metadata.merge(.describing("t", leaders: [(leader: 2, epoch: 5), (leader: 1, epoch: 3)]))
         metadata.merge(.describing("t", id: .secondTest, leaders: [(leader: 1, epoch: 0)]))
@@ -22,11 +22,11 @@ import Testing
         #expect(metadata.leader(of: 0, in: "t")?.epoch == 0)
     }
 
-    @Test func onlyANewerLeaderIsLearntFromARefusal() {
+    @Test func onlyANewerLeaderHintIsApplied() {
         var metadata = ClusterMetadata()
         metadata.merge(.describing("t", leaders: [(leader: 2, epoch: 5)]))
         func learn(_ epoch: LeaderEpoch, partition: Int32 = 0, topic: String = "t") -> Bool {
-            metadata.learn(
+            metadata.updateLeader(
                 CurrentLeader(id: 3, epoch: epoch, host: "three", port: 3), of: partition, in: topic
             )
         }
@@ -41,12 +41,12 @@ import Testing
         #expect(!again)
     }
 
-    @Test func aRefusalThatMeansAnEarlierTopicOfTheNameSaysNothing() {
+    @Test func aLeaderHintForADeletedTopicOfTheSameNameIsIgnored() {
         var metadata = ClusterMetadata()
         metadata.merge(.describing("t", id: .secondTest, leaders: [(leader: 2, epoch: 0)]))
         func learn(_ epoch: LeaderEpoch, of id: TopicID) -> Bool {
             let leader = CurrentLeader(id: 1, epoch: epoch, host: "one", port: 1, topic: id)
-            return metadata.learn(leader, of: 0, in: "t")
+            return metadata.updateLeader(leader, of: 0, in: "t")
         }
         let old = learn(20, of: .firstTest)
         #expect(!old)
@@ -63,7 +63,7 @@ import Testing
         #expect(metadata.leader(of: 0, in: "t") == nil)
     }
 
-    @Test func anErrorStandsUntilTheTopicIsDescribed() {
+    @Test func anErrorPersistsUntilTheTopicIsDescribed() {
         var metadata = ClusterMetadata()
         var answer = WireMetadataResponse.describing("t", leaders: [])
         answer.topics[0].error = "UNKNOWN_TOPIC_OR_PARTITION"

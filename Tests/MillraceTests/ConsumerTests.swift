@@ -75,7 +75,7 @@ import Testing
         }
     }
 
-    @Test func aRecordThatComesWhileItsTimeIsLookedUpIsRead() async throws {
+    @Test func aRecordAppendedDuringATimestampLookupIsRead() async throws {
         try await FakeCluster.with { cluster, client in
             for value in ["old", "new", "newer"] { try await Self.fill(client, [value]) }
             // The second record arrives between the empty timestamp lookup and the end offset lookup.
@@ -89,7 +89,7 @@ import Testing
         }
     }
 
-    @Test func onlyTheFirstFetchComesBackWithoutRecords() async throws {
+    @Test func onlyTheFirstFetchReturnsWithoutRecords() async throws {
         try await FakeCluster.with { cluster, client in
             try await Self.fill(client, ["a"])
             let consumer = try Consumer(
@@ -162,7 +162,7 @@ import Testing
         }
     }
 
-    @Test func recordsThatWereReadAndLostAreAnErrorAndNotReplacedByOthers() async throws {
+    @Test func truncationOfConsumedRecordsIsAnError() async throws {
         try await FakeCluster.with { cluster, client in
             try await Self.fill(client, ["a"])
             try await Self.fill(client, ["b"])

@@ -133,7 +133,8 @@ final class FakeCluster: Sendable {
         let port = ports.withLock { $0[id] } ?? 0
         let logger = Logger(label: "fake") { _ in SwiftLogNoOpLogHandler() }
         let server = try await Listener.start(
-            host: "127.0.0.1", port: port, doors: [RPCDoor(router, logger: logger)], group: group,
+            host: "127.0.0.1", port: port, handlers: [RPCHandler(router, logger: logger)],
+            group: group,
             logger: logger)
         servers.withLock { $0[id] = server }
         ports.withLock { $0[id] = server.port }
@@ -188,7 +189,7 @@ final class FakeCluster: Sendable {
             state.metadataRequests += 1
             var answer = WireMetadataResponse()
             answer.clusterID = "fake"
-            answer.unconfirmedMs = state.unconfirmedMilliseconds(at: broker)
+            answer.stalenessMs = state.unconfirmedMilliseconds(at: broker)
             answer.brokers = ports.keys.sorted().map { id in
                 var broker = WireBrokerNode()
                 broker.id = id.rawValue
@@ -305,15 +306,15 @@ final class FakeCluster: Sendable {
                 case .silence: return nil
                 }
             }
-            if request.hasLastReadEpoch,
-                request.offset > partition.end(of: LeaderEpoch(request.lastReadEpoch)).rawValue
+            if request.hasLastFetchedEpoch,
+                request.offset > partition.end(of: LeaderEpoch(request.lastFetchedEpoch)).rawValue
             {
                 return .failure(Failure(.offsetOutOfRange, "what was read is not here"))
             }
             return partition.read(from: Offset(request.offset), maxBytes: Int(request.maxBytes))
                 .map { answer in
                     var answer = answer
-                    answer.unconfirmedMs = state.unconfirmedMilliseconds(at: broker)
+                    answer.stalenessMs = state.unconfirmedMilliseconds(at: broker)
                     return answer
                 }
         }
@@ -349,7 +350,7 @@ final class FakeCluster: Sendable {
         default: break
         }
         if let offset { answer.offset = offset.rawValue }
-        answer.unconfirmedMs = unconfirmedMilliseconds
+        answer.stalenessMs = unconfirmedMilliseconds
         call.respond(answer)
     }
 }

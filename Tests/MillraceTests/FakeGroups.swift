@@ -20,7 +20,8 @@ final class FakeGroups: Sendable {
     struct State: Sendable {
         fileprivate var coordinator: GroupCoordinator
         fileprivate var streams: [MemberStream: ServerCall] = [:]
-        fileprivate var calls: [CallNumber: @Sendable (Result<GroupAnswer, Failure>) -> Void] = [:]
+        fileprivate var calls:
+            [PendingRequestID: @Sendable (Result<GroupResponse, Failure>) -> Void] = [:]
         fileprivate var lastNumber: UInt64 = 0
         /// The accepted commits, in order.
         var commits: [Commit] = []
@@ -52,7 +53,7 @@ final class FakeGroups: Sendable {
         self.topic = GroupTopic(id: id, name: topic, partitionCount: partitions)
         var coordinator = GroupCoordinator(
             settings: GroupSettings(), topics: Topic(topic: self.topic), seed: 1)
-        _ = coordinator.loaded(now: .zero, wallClock: 0)
+        _ = coordinator.finishLoading(now: .zero, wallClock: 0)
         state = Mutex(State(coordinator: coordinator))
     }
 
@@ -165,7 +166,7 @@ final class FakeGroups: Sendable {
         member.topics = request.topics
         member.topicPattern = request.topicPattern
         member.assignor = request.assignor
-        member.ownAssignors = request.ownAssignors
+        member.clientAssignors = request.clientAssignors
         member.sessionTimeout = .milliseconds(request.sessionTimeoutMs)
         member.rebalanceTimeout = .milliseconds(request.rebalanceTimeoutMs)
         if member.epoch > 0 { member.owned = partitions(request.owned) }
@@ -183,18 +184,18 @@ final class FakeGroups: Sendable {
             }
             self.step(.streamEnded(stream, isGone: isGone), call.eventLoop)
         }
-        step(.join(member, stream, releasesAtOnce: request.releasesAtOnce), call.eventLoop)
+        step(.join(member, stream, revokesImmediately: request.revokeImmediately), call.eventLoop)
     }
 
     private func update(_ request: WireUpdateMemberRequest, _ call: ServerCall) {
         if request.hasProposal {
             var shares: [String: [TopicPartition]] = [:]
-            for share in request.proposal.shares {
+            for share in request.proposal.members {
                 shares[share.memberID] = partitions(share.partitions)
             }
             let proposal = ProposedAssignment(
                 group: request.group, member: request.memberID, memberEpoch: request.memberEpoch,
-                groupEpoch: request.proposal.groupEpoch, shares: shares)
+                groupEpoch: request.proposal.groupEpoch, assignments: shares)
             return ask(call) {
                 .propose(proposal, $0)
             } answered: { _ in
@@ -274,12 +275,12 @@ final class FakeGroups: Sendable {
     // MARK: Steps
 
     private func ask(
-        _ call: ServerCall, _ input: (CallNumber) -> GroupInput,
-        answered: @escaping @Sendable (GroupAnswer) -> Void
+        _ call: ServerCall, _ input: (PendingRequestID) -> GroupInput,
+        answered: @escaping @Sendable (GroupResponse) -> Void
     ) {
         let name = state.withLock { state in
             state.lastNumber += 1
-            let name = CallNumber(state.lastNumber)
+            let name = PendingRequestID(state.lastNumber)
             state.calls[name] = { result in
                 switch result {
                 case .success(let answer): answered(answer)
@@ -299,7 +300,7 @@ final class FakeGroups: Sendable {
             return (output, state.coordinator.nextDeadline)
         }
         for (stream, event) in output.events { tell(event, to: stream) }
-        for (name, result) in output.answers {
+        for (name, result) in output.responses {
             state.withLock { $0.calls.removeValue(forKey: name) }?(result)
         }
         guard let next else { return }

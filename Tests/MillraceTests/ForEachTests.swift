@@ -48,7 +48,7 @@ import Testing
         }
     }
 
-    @Test func onlyWhatIsDoneIsCommittedAndARecordThatFailedComesAgain() async throws {
+    @Test func onlyFinishedRecordsAreCommittedAndFailedOnesAreRedelivered() async throws {
         try await FakeCluster.with { cluster, client in
             try await Self.fill(client, keys: ["a", "b"], count: 20)
             let handled = Handled()
@@ -80,7 +80,7 @@ import Testing
         }
     }
 
-    @Test func handlersThatEndAfterTheirPartitionWentStillCount() async throws {
+    @Test func handlersThatFinishAfterRevocationStillCount() async throws {
         try await FakeCluster.with { _, client in
             try await Self.fill(client, keys: ["a", "b"], count: 2)
             var configuration = ConsumerConfiguration()
@@ -105,7 +105,7 @@ import Testing
         }
     }
 
-    @Test func itEndsWithItsTaskAndWithoutAGroupToo() async throws {
+    @Test func forEachStopsOnCancellationAndWorksWithoutAGroup() async throws {
         try await FakeCluster.with(partitions: 2) { _, client in
             let values = (0..<100).map { "\($0)" }
             try await ConsumerTests.fill(client, values)

@@ -8,7 +8,7 @@ import Testing
 @Suite(.timeLimit(.minutes(1))) struct GroupConsumerTests {
     // MARK: Reading and committing
 
-    @Test func theNextMemberGoesOnWhereTheLastOneEnded() async throws {
+    @Test func theNextMemberResumesWhereTheLastOneStopped() async throws {
         try await FakeCluster.with(partitions: 3) { cluster, client in
             var sent: Set<String> = []
             for round in 0..<3 {
@@ -28,7 +28,7 @@ import Testing
         }
     }
 
-    @Test func recordsThatALoopDidNotFinishAreNotCommittedAndComeAgain() async throws {
+    @Test func unfinishedRecordsAreNotCommittedAndAreRedelivered() async throws {
         try await FakeCluster.with { cluster, client in
             try await ConsumerTests.fill(client, ["a"])
             try await ConsumerTests.fill(client, ["b"])
@@ -44,7 +44,7 @@ import Testing
             for try await records in consumer {
                 read += try records.values()
                 // The current record is unfinished; earlier ones are finished because the loop requested the next.
-                await consumer.commitFinished()
+                await consumer.commitProcessed()
                 #expect(cluster.groups.offsets(of: "g") == [0: Int64(read.count - 2)])
                 if read.count == 4 { break }
             }
@@ -54,7 +54,7 @@ import Testing
         }
     }
 
-    @Test func commitsByHandCoverWhatWasReadOrWhatIsNamed() async throws {
+    @Test func manualCommitsCoverConsumedOrGivenOffsets() async throws {
         try await FakeCluster.with { cluster, client in
             try await ConsumerTests.fill(client, (0..<10).map { "\($0)" })
             var configuration = ConsumerConfiguration.patient
@@ -62,7 +62,7 @@ import Testing
             let consumer = try Consumer(
                 client: client, group: "g", topics: ["t"], configuration: configuration)
             let partition = NamedPartition(topic: "t", partition: 0)
-            let records = try await consumer.nextRecords(upTo: 4, within: .seconds(60))
+            let records = try await consumer.poll(maxRecords: 4, timeout: .seconds(60))
             #expect(records.map(\.offset) == [0, 1, 2, 3])
             #expect(consumer.position(of: partition) == 4)
             #expect(consumer.lag(of: partition) == 6)
@@ -75,20 +75,20 @@ import Testing
             try await consumer.commit()
             #expect(cluster.groups.offsets(of: "g") == [0: 4])
 
-            #expect(try await consumer.nextRecords(upTo: 6, within: .seconds(60)).count == 6)
+            #expect(try await consumer.poll(maxRecords: 6, timeout: .seconds(60)).count == 6)
             await consumer.close()
             #expect(cluster.groups.offsets(of: "g") == [0: 4])
         }
     }
 
-    @Test func aCommitThatIsEnqueuedCallsBackOnceItIsTaken() async throws {
+    @Test func anAsyncCommitCallsBackOnceAccepted() async throws {
         try await FakeCluster.with { cluster, client in
             try await ConsumerTests.fill(client, (0..<10).map { "\($0)" })
             var configuration = ConsumerConfiguration.patient
             configuration.autoCommitInterval = nil
             let consumer = try Consumer(
                 client: client, group: "g", topics: ["t"], configuration: configuration)
-            let records = try await consumer.nextRecords(upTo: 4, within: .seconds(60))
+            let records = try await consumer.poll(maxRecords: 4, timeout: .seconds(60))
             try #require(records.count == 4)
             let outcomes = ReadValues()
             let note: @Sendable (Result<Void, MillraceError>) -> Void = { result in
@@ -97,10 +97,10 @@ import Testing
                 case .failure(let error): outcomes.add(["\(error)"])
                 }
             }
-            try consumer.enqueueCommit([records[1].commitOffset], completion: note)
+            try consumer.commitAsync([records[1].commitOffset], completion: note)
             try await until { outcomes.all.count >= 1 }
             #expect(cluster.groups.offsets(of: "g") == [0: 2])
-            try consumer.enqueueCommit(completion: note)
+            try consumer.commitAsync(completion: note)
             try await until { outcomes.all.count >= 2 }
             #expect(cluster.groups.offsets(of: "g") == [0: 4])
             await consumer.close()
@@ -108,7 +108,7 @@ import Testing
         }
     }
 
-    @Test func commitsAreSentAgainUntilTheCoordinatorTakesThem() async throws {
+    @Test func commitsAreRetriedUntilTheCoordinatorAcceptsThem() async throws {
         try await FakeCluster.with { cluster, client in
             try await ConsumerTests.fill(client, ["a", "b"])
             var configuration = ConsumerConfiguration.patient
@@ -127,7 +127,7 @@ import Testing
         }
     }
 
-    @Test func aCommitThatIsRefusedOrLateCostsNoPartitions() async throws {
+    @Test func aRejectedOrLateCommitLosesNoPartitions() async throws {
         try await FakeCluster.with { cluster, client in
             cluster.groups.state.withLock { $0.lossMeansGone = true }
             try await ConsumerTests.fill(client, ["a", "b"])
@@ -150,7 +150,7 @@ import Testing
         }
     }
 
-    @Test func anAutomaticCommitTakesNoneBackThatWasMadeByHand() async throws {
+    @Test func anAutoCommitNeverRewindsAManualCommit() async throws {
         try await FakeCluster.with { cluster, client in
             try await ConsumerTests.fill(client, (0..<10).map { "\($0)" })
             let consumer = try Consumer(
@@ -168,7 +168,7 @@ import Testing
             try await ConsumerTests.fill(client, ["a"])
             let consumer = try Consumer(
                 client: client, group: "g", topics: ["t"], configuration: .patient)
-            async let records = consumer.nextRecords(upTo: 2, within: .seconds(60))
+            async let records = consumer.poll(maxRecords: 2, timeout: .seconds(60))
             try await until {
                 consumer.position(of: NamedPartition(topic: "t", partition: 0)) == 1
             }
@@ -179,7 +179,7 @@ import Testing
         }
     }
 
-    @Test func aGapIsToldWithItsTwoEnds() async throws {
+    @Test func aGapIsReportedWithBothOffsets() async throws {
         try await FakeCluster.with { cluster, client in
             try await ConsumerTests.fill(client, ["a"])
             let first = try Consumer(
@@ -207,12 +207,12 @@ import Testing
     }
 
     @Test("G9: a member commits its position after a gap, even before it reads a record")
-    func whatComesAfterAGapIsReadByTheNextOwner() async throws {
+    func recordsAfterAGapAreReadByTheNextOwner() async throws {
         try await FakeCluster.with { cluster, client in
             try await ConsumerTests.fill(client, ["a"])
             func join(_ reset: OffsetReset) throws -> Consumer {
                 var configuration = ConsumerConfiguration.patient
-                configuration.reset = reset
+                configuration.autoOffsetReset = reset
                 return try Consumer(
                     client: client, group: "g", topics: ["t"], configuration: configuration)
             }
@@ -264,32 +264,32 @@ import Testing
             let consumer = try Consumer(
                 client: client, group: "g", topics: ["t"], configuration: configuration)
             try await until { consumer.buffer.isEnded }
-            consumer.buffer.give(until: .distantPast)
-            #expect(try await consumer.nextRecords(upTo: 1, within: .zero).isEmpty)
-            consumer.buffer.give(until: .distantFuture)
-            #expect(try await consumer.nextRecords(upTo: 1, within: .seconds(60)).count == 1)
-            #expect(try await consumer.nextRecords(upTo: 1, within: .seconds(60)).isEmpty)
+            consumer.buffer.setLease(until: .distantPast)
+            #expect(try await consumer.poll(maxRecords: 1, timeout: .zero).isEmpty)
+            consumer.buffer.setLease(until: .distantFuture)
+            #expect(try await consumer.poll(maxRecords: 1, timeout: .seconds(60)).count == 1)
+            #expect(try await consumer.poll(maxRecords: 1, timeout: .seconds(60)).isEmpty)
             #expect(cluster.groups.offsets(of: "g") == [0: 1])
             #expect(cluster.groups.members(of: "g").isEmpty)
         }
     }
 
-    @Test func aMemberThatCanNotReadOnLeavesOnceItsReaderIsDone() async throws {
+    @Test func aFailedMemberLeavesOnceTheApplicationHasFinished() async throws {
         try await FakeCluster.with { cluster, client in
             try await ConsumerTests.fill(client, ["a"])
             var configuration = ConsumerConfiguration.patient
-            configuration.reset = .fail
-            configuration.onPartitionChange = { consumer, change in
+            configuration.autoOffsetReset = .fail
+            configuration.onRebalance = { consumer, change in
                 guard case .assigned(let partitions) = change else { return }
                 for partition in partitions { try? await consumer.seek(partition, to: .earliest) }
             }
             let consumer = try Consumer(
                 client: client, group: "g", topics: ["t"], configuration: configuration)
-            #expect(try await consumer.nextRecords(upTo: 1, within: .seconds(60)).count == 1)
+            #expect(try await consumer.poll(maxRecords: 1, timeout: .seconds(60)).count == 1)
             cluster.state.withLock { $0.partitions[0].start = 5 }
             try await until { consumer.buffer.isEnded }
             await #expect(throws: MillraceError.self) {
-                _ = try await consumer.nextRecords(upTo: 1, within: .seconds(60))
+                _ = try await consumer.poll(maxRecords: 1, timeout: .seconds(60))
             }
             await consumer.close()
             #expect(cluster.groups.offsets(of: "g") == [0: 1])
@@ -297,10 +297,10 @@ import Testing
         }
     }
 
-    @Test func aGroupWithoutOffsetsEndsIfThatIsAsked() async throws {
+    @Test func aGroupWithoutOffsetsFailsIfSoConfigured() async throws {
         try await FakeCluster.with { cluster, client in
             var configuration = ConsumerConfiguration.patient
-            configuration.reset = .fail
+            configuration.autoOffsetReset = .fail
             let consumer = try Consumer(
                 client: client, group: "g", topics: ["t"], configuration: configuration)
             await #expect(throws: MillraceError.self) { _ = try await consumer.read(1) }
@@ -310,13 +310,13 @@ import Testing
 
     // MARK: Rebalancing
 
-    @Test func aPartitionMovesOnlyOnceItsReaderHasFinished() async throws {
+    @Test func aPartitionMovesOnlyAfterTheApplicationHasFinished() async throws {
         try await FakeCluster.with(partitions: 2) { cluster, client in
             try await fill(client, partitions: 2, ["a", "b"])
             let first = try Consumer(
                 client: client, group: "g", topics: ["t"], configuration: .patient)
             // The application is processing records of both partitions.
-            let atHand = try await first.nextRecords(upTo: 4, within: .seconds(60))
+            let atHand = try await first.poll(maxRecords: 4, timeout: .seconds(60))
             #expect(atHand.map(\.partition).sorted() == [0, 0, 1, 1])
 
             let second = try Consumer(
@@ -325,8 +325,8 @@ import Testing
             try await fill(client, partitions: 2, ["c"])
             #expect(cluster.groups.members(of: "g").values.contains([]))
 
-            async let toFirst = first.nextRecords(upTo: 1, within: .seconds(60))
-            async let toSecond = second.nextRecords(upTo: 1, within: .seconds(60))
+            async let toFirst = first.poll(maxRecords: 1, timeout: .seconds(60))
+            async let toSecond = second.poll(maxRecords: 1, timeout: .seconds(60))
             let read = try await toFirst + toSecond
             #expect(read.map(\.partition).sorted() == [0, 1])
             #expect(read.map(\.offset) == [2, 2])
@@ -338,28 +338,28 @@ import Testing
         }
     }
 
-    @Test func aPartitionThatGoesIsCommittedByHandFirst() async throws {
+    @Test func aRevokedPartitionCanBeCommittedManuallyFirst() async throws {
         try await FakeCluster.with(partitions: 2) { cluster, client in
             try await fill(client, partitions: 2, ["a", "b"])
             var configuration = ConsumerConfiguration.patient
             configuration.autoCommitInterval = nil
             let first = try Consumer(
                 client: client, group: "g", topics: ["t"], configuration: configuration)
-            #expect(try await first.nextRecords(upTo: 4, within: .seconds(60)).count == 4)
+            #expect(try await first.poll(maxRecords: 4, timeout: .seconds(60)).count == 4)
             let second = try Consumer(
                 client: client, group: "g", topics: ["t"], configuration: configuration)
             // One of the first two fetchers has stopped, because its partition is being revoked.
             try await until {
                 first.buffer.withProgress { progress in
-                    (1...2).contains { !progress.isGiven($0) }
+                    (1...2).contains { !progress.isDeliverable($0) }
                 }
             }
             // The worst order: the event loop sees the application finish while the commit is still queued.
             let loop = first.core.eventLoop
             let committed = loop.makePromise(of: Void.self)
             try await loop.submit {
-                try first.enqueueCommit { committed.completeWith($0.mapError { $0 as any Error }) }
-                first.membership?.readerMoved()
+                try first.commitAsync { committed.completeWith($0.mapError { $0 as any Error }) }
+                first.membership?.processingAdvanced()
             }.get()
             try await committed.futureResult.get()
             #expect(cluster.groups.offsets(of: "g") == [0: 2, 1: 2])
@@ -371,7 +371,7 @@ import Testing
         }
     }
 
-    @Test func whatWasReadBeforeALossIsNotCommittedAfterIt() async throws {
+    @Test func recordsOfALostPartitionAreNotCommitted() async throws {
         try await FakeCluster.with(brokers: 3) { cluster, client in
             cluster.groups.state.withLock { state in
                 state.broker = 3
@@ -381,9 +381,9 @@ import Testing
             let changes = PartitionChanges()
             let consumer = try Consumer(
                 client: client, group: "g", topics: ["t"], configuration: .telling(changes))
-            let read = try await consumer.nextRecords(upTo: 2, within: .seconds(60))
+            let read = try await consumer.poll(maxRecords: 2, timeout: .seconds(60))
             try await consumer.commit()
-            #expect(try await consumer.nextRecords(upTo: 1, within: .seconds(60)).count == 1)
+            #expect(try await consumer.poll(maxRecords: 1, timeout: .seconds(60)).count == 1)
             await cluster.kill(3)
             try await cluster.start(3)
             try await until {
@@ -405,7 +405,7 @@ import Testing
         }
     }
 
-    @Test func aReaderThatExceedsMaxPollIntervalIsOutUntilItAsksForMore() async throws {
+    @Test func exceedingMaxPollIntervalLeavesTheGroupUntilTheNextPoll() async throws {
         try await FakeCluster.with { cluster, client in
             cluster.groups.state.withLock { $0.lossMeansGone = true }
             try await ConsumerTests.fill(client, ["a"])
@@ -415,7 +415,7 @@ import Testing
             configuration.maxPollInterval = .milliseconds(200)
             let consumer = try Consumer(
                 client: client, group: "g", topics: ["t"], configuration: configuration)
-            let records = try await consumer.nextRecords(upTo: 1, within: .seconds(60))
+            let records = try await consumer.poll(maxRecords: 1, timeout: .seconds(60))
             #expect(records.map(\.offset) == [0])
             // The application does not poll until the member has left.
             try await until { cluster.groups.members(of: "g").isEmpty }
@@ -423,7 +423,7 @@ import Testing
             // The record was not committed, so it is redelivered.
             #expect(try await consumer.read(1) == ["a"])
             let all = [NamedPartition(topic: "t", partition: 0)]
-            let expected: [PartitionChange] = [.assigned(all), .lost(all), .assigned(all)]
+            let expected: [RebalanceEvent] = [.assigned(all), .lost(all), .assigned(all)]
             #expect(Array(changes.all.prefix(3)) == expected)
             await consumer.close()
         }
@@ -474,13 +474,13 @@ import Testing
         }
     }
 
-    @Test func theApplicationHearsOfItsPartitionsAndMayChooseWhereToBegin() async throws {
+    @Test func theApplicationIsNotifiedOfAssignmentsAndMaySeek() async throws {
         try await FakeCluster.with { cluster, client in
             try await ConsumerTests.fill(client, ["a", "b", "c"])
             let changes = PartitionChanges()
             var configuration = ConsumerConfiguration.patient
             configuration.autoCommitInterval = nil
-            configuration.onPartitionChange = { consumer, change in
+            configuration.onRebalance = { consumer, change in
                 changes.add(change)
                 switch change {
                 case .assigned(let partitions):
@@ -520,7 +520,7 @@ import Testing
         }
     }
 
-    @Test func anAssignorOfTheApplicationSharesOutThePartitions() async throws {
+    @Test func aCustomAssignorAssignsThePartitions() async throws {
         try await FakeCluster.with(partitions: 4) { cluster, client in
             var configuration = ConsumerConfiguration.patient
             configuration.assignor = .custom("all-to-one") { members, partitions in
@@ -557,19 +557,19 @@ import Testing
             let paused = NamedPartition(topic: "t", partition: 0)
             var configuration = ConsumerConfiguration.patient
             // Nothing has been fetched yet when the member receives its assignment.
-            configuration.onPartitionChange = { consumer, change in
+            configuration.onRebalance = { consumer, change in
                 if case .assigned = change { consumer.pause([paused]) }
             }
             let consumer = try Consumer(
                 client: client, group: "g", topics: ["t"], configuration: configuration)
             try await fill(client, partitions: 2, ["a"])
             #expect(
-                try await consumer.nextRecords(upTo: 1, within: .seconds(60)).map(\.partition)
+                try await consumer.poll(maxRecords: 1, timeout: .seconds(60)).map(\.partition)
                     == [1])
             #expect(cluster.state.withLock { $0.fetches.allSatisfy { $0.partition == 1 } })
             consumer.resume([paused])
             #expect(
-                try await consumer.nextRecords(upTo: 1, within: .seconds(60)).map(\.partition)
+                try await consumer.poll(maxRecords: 1, timeout: .seconds(60)).map(\.partition)
                     == [0])
             await consumer.close()
         }
@@ -594,7 +594,7 @@ import Testing
         }
     }
 
-    @Test func aMemberComesBackAfterItsConnectionIsLost() async throws {
+    @Test func aMemberRejoinsAfterLosingItsConnection() async throws {
         try await FakeCluster.with(brokers: 3) { cluster, client in
             cluster.groups.state.withLock { $0.broker = 3 }
             let changes = PartitionChanges()
@@ -643,12 +643,12 @@ extension Consumer {
     func read(_ count: Int) async throws -> [String] {
         var values: [String] = []
         while values.count < count {
-            values += try await nextRecords(upTo: count - values.count, within: .seconds(60)).map {
+            values += try await poll(maxRecords: count - values.count, timeout: .seconds(60)).map {
                 $0.value.map { String(buffer: $0) } ?? ""
             }
             if buffer.isEnded { break }
         }
-        buffer.withProgress { $0.finishAtHand() }
+        buffer.withProgress { $0.finishOutstanding() }
         return values
     }
 }
@@ -670,7 +670,7 @@ extension ConsumerConfiguration {
 
     static func telling(_ changes: PartitionChanges) -> ConsumerConfiguration {
         var configuration = ConsumerConfiguration.patient
-        configuration.onPartitionChange = { _, change in changes.add(change) }
+        configuration.onRebalance = { _, change in changes.add(change) }
         return configuration
     }
 }
@@ -686,9 +686,9 @@ final class ReadValues: Sendable {
 
 /// The assignment changes reported to a consumer.
 final class PartitionChanges: Sendable {
-    private let changes = Mutex<[PartitionChange]>([])
+    private let changes = Mutex<[RebalanceEvent]>([])
 
-    var all: [PartitionChange] { changes.withLock { $0 } }
+    var all: [RebalanceEvent] { changes.withLock { $0 } }
 
-    func add(_ change: PartitionChange) { changes.withLock { $0.append(change) } }
+    func add(_ change: RebalanceEvent) { changes.withLock { $0.append(change) } }
 }

@@ -98,7 +98,7 @@ import Testing
             configuration.autoCommitInterval = nil
             let consumer = try Consumer(
                 client: client, group: "archive", topics: ["orders"], configuration: configuration)
-            let records = try await consumer.nextRecords(upTo: 1000, within: .seconds(1))
+            let records = try await consumer.poll(maxRecords: 1000, timeout: .seconds(1))
             store(records)
             try await consumer.commit()
             // end
@@ -112,7 +112,7 @@ import Testing
         try await Self.withOrders(1) { _, client in
             // example: partitions that come and go
             var configuration = ConsumerConfiguration()
-            configuration.onPartitionChange = { consumer, change in
+            configuration.onRebalance = { consumer, change in
                 switch change {
                 case .assigned(let partitions): print("reading", partitions)
                 case .revoked(let partitions): print("done with", partitions)
@@ -170,7 +170,7 @@ import Testing
         }
     }
 
-    @Test func thePageShowsWhatRunsHere() throws {
+    @Test func thePageMatchesTheseExamples() throws {
         let tests = URL(filePath: #filePath)
         let root = tests.deletingLastPathComponent().deletingLastPathComponent()
             .deletingLastPathComponent()

@@ -8,7 +8,7 @@ import Testing
 
 /// Clients, producers and consumers can be dropped, closed or cancelled at any time without crashes or leaks.
 @Suite(.timeLimit(.minutes(2))) struct LifetimeTests {
-    @Test func aDroppedProducerTellsWhatBecameOfItsRecordsAndIsGone() async throws {
+    @Test func aDroppedProducerReportsItsRecordsAndIsFreed() async throws {
         try await FakeCluster.with { cluster, client in
             for round in 0..<100 {
                 let outcomes = Mutex<[Result<RecordMetadata, MillraceError>]>([])
@@ -39,7 +39,7 @@ import Testing
         }
     }
 
-    @Test func aLoopThatIsLeftLeavesNoFetching() async throws {
+    @Test func leavingALoopStopsFetching() async throws {
         try await FakeCluster.with { _, client in
             try await ConsumerTests.fill(client, (0..<100).map { "\($0)" })
             for _ in 0..<100 {
@@ -122,7 +122,7 @@ import Testing
         }
     }
 
-    @Test func aCancelledWaitForRoomOrATopicReturnsAtOnce() async throws {
+    @Test func aCancelledWaitForBufferSpaceOrATopicReturnsAtOnce() async throws {
         try await FakeCluster.with { cluster, client in
             cluster.state.withLock { $0.produceFaults = [.silence] }
             var configuration = ProducerConfiguration.small()
@@ -142,7 +142,7 @@ import Testing
         }
     }
 
-    @Test func aCancelledReaderTakesNoRecordsWithIt() async throws {
+    @Test func aCancelledPollLosesNoRecords() async throws {
         try await FakeCluster.with { cluster, client in
             let consumer = try Consumer(
                 client: client, partitions: [ConsumerAssignment(topic: "t", partition: 0)])
@@ -166,7 +166,7 @@ import Testing
         }
     }
 
-    @Test func closingTwiceDoesNoHarmAndUsingWhatIsClosedIsAClearError() async throws {
+    @Test func closingTwiceIsHarmlessAndUseAfterCloseIsAnError() async throws {
         try await FakeCluster.with { _, like in
             let client = Self.anotherClient(like: like, nil)
             let producer = try Producer(client: client)
@@ -180,7 +180,7 @@ import Testing
                 await consumer.close()
                 await client.close()
             }
-            await producer.abandon()
+            await producer.closeImmediately()
             await producer.flush()
             await #expect(throws: MillraceError.closed) {
                 try await producer.send(ProducerRecord(topic: "t", value: "b"))
@@ -198,7 +198,7 @@ import Testing
         }
     }
 
-    @Test func everythingAtOnceInAnyOrderEnds() async throws {
+    @Test func concurrentOperationsTerminateInAnyOrder() async throws {
         try await FakeCluster.with { cluster, like in
             let leftBehind = WeakReferences()
             try await withThrowingTaskGroup(of: Void.self) { group in
@@ -220,7 +220,7 @@ import Testing
                         case 0: await client.close()
                         case 1: sending.cancel()
                         case 2: await producer.close()
-                        case 3: await producer.abandon()
+                        case 3: await producer.closeImmediately()
                         case 4: await consumer.close()
                         default: break
                         }

@@ -14,28 +14,28 @@ struct MemberDecisionTests {
 
     // MARK: The lease
 
-    @Test func aLeaseLastsLessThanASessionFromTheLastMessageThatWasAnswered() {
-        var lease = MemberLease(session: .seconds(10))
-        #expect(lease.givesUntil == .distantPast)
+    @Test func aLeaseExpiresWithinASessionOfTheLastAcknowledgedMessage() {
+        var lease = MemberLease(sessionTimeout: .seconds(10))
+        #expect(lease.validUntil == .distantPast)
         lease.joined(at: Self.start)
-        #expect(lease.givesUntil == Self.start + .seconds(9))
-        lease.heard(at: Self.start + .seconds(5))
-        lease.heard(at: Self.start + .seconds(3))
-        #expect(lease.givesUntil == Self.start + .seconds(14))
-        #expect(!lease.isOver(now: Self.start + .milliseconds(13_999)))
-        #expect(lease.isOver(now: Self.start + .seconds(14)))
+        #expect(lease.validUntil == Self.start + .seconds(9))
+        lease.renew(at: Self.start + .seconds(5))
+        lease.renew(at: Self.start + .seconds(3))
+        #expect(lease.validUntil == Self.start + .seconds(14))
+        #expect(!lease.isExpired(now: Self.start + .milliseconds(13_999)))
+        #expect(lease.isExpired(now: Self.start + .seconds(14)))
     }
 
-    @Test func afterABrokenStreamNothingIsGivenUntilTheCoordinatorAnswers() {
-        var lease = MemberLease(session: .seconds(10))
+    @Test func afterAStreamFailureNothingIsDeliveredUntilTheCoordinatorResponds() {
+        var lease = MemberLease(sessionTimeout: .seconds(10))
         lease.joined(at: Self.start)
-        lease.hold()
-        #expect(lease.givesUntil == .distantPast)
+        lease.suspend()
+        #expect(lease.validUntil == .distantPast)
         // A PING response does not prove that the stream is alive.
-        lease.heard(at: Self.start + .seconds(5))
-        #expect(lease.isOver(now: Self.start + .seconds(9)))
+        lease.renew(at: Self.start + .seconds(5))
+        #expect(lease.isExpired(now: Self.start + .seconds(9)))
         lease.joined(at: Self.start + .seconds(6))
-        #expect(lease.givesUntil == Self.start + .seconds(15))
+        #expect(lease.validUntil == Self.start + .seconds(15))
     }
 
     // MARK: Partitions
@@ -55,7 +55,7 @@ struct MemberDecisionTests {
         var partitions = MemberPartitions()
         _ = partitions.assign(assigned(0, 1), until: start)
         _ = partitions.nextStep(busy: { [] })
-        _ = partitions.taken([name(0), name(1)])
+        _ = partitions.finishAssigning([name(0), name(1)])
         return partitions
     }
 
@@ -64,29 +64,29 @@ struct MemberDecisionTests {
         let change = partitions.assign(Self.assigned(1, 2), until: Self.start)
         #expect(change.leaving == [Self.name(0)])
         #expect(partitions.nextStep(busy: { [Self.name(0)] }) == .take([Self.name(2)]))
-        #expect(partitions.taken([Self.name(2)]).count == 1)
+        #expect(partitions.finishAssigning([Self.name(2)]).count == 1)
         // The application is still processing the revoked partition.
         #expect(partitions.nextStep(busy: { [Self.name(0)] }) == nil)
-        #expect(!partitions.isUnconfirmed)
+        #expect(!partitions.needsAcknowledgement)
         #expect(partitions.nextStep(busy: { [] }) == .release([Self.name(0)]))
         #expect(partitions.owned.map(\.partitions) == [[0, 1, 2]])
         #expect(partitions.released([Self.name(0)], at: []) == [Self.name(0)])
-        #expect(partitions.isUnconfirmed)
+        #expect(partitions.needsAcknowledgement)
         #expect(partitions.owned.map(\.partitions) == [[1, 2]])
     }
 
-    @Test func partitionsOnTheirWayToTheReaderAreOwnedToo() {
+    @Test func partitionsPendingDeliveryAreOwnedToo() {
         var partitions = Self.reading()
         _ = partitions.assign(Self.assigned(0, 1, 2), until: Self.start)
         #expect(partitions.owned.map(\.partitions) == [[0, 1, 2]])
-        #expect(!partitions.isUnconfirmed)
+        #expect(!partitions.needsAcknowledgement)
         // The coordinator revokes the partition, and waits for its release.
         _ = partitions.assign(Self.assigned(0, 1), until: Self.start)
-        #expect(partitions.isUnconfirmed)
+        #expect(partitions.needsAcknowledgement)
         #expect(partitions.owned.map(\.partitions) == [[0, 1]])
     }
 
-    @Test func aPartitionThatComesBackWhileItLeavesGoesOnWhereItWasReadTo() {
+    @Test func aPartitionReassignedDuringRevocationResumesAtItsPosition() {
         var partitions = Self.reading()
         _ = partitions.assign(Self.assigned(1), until: Self.start)
         _ = partitions.nextStep(busy: { [] })
@@ -94,21 +94,21 @@ struct MemberDecisionTests {
         let offset = GroupOffset(topic: "t", partition: 0, offset: 7)
         _ = partitions.released([Self.name(0)], at: [offset])
         #expect(partitions.nextStep(busy: { [] }) == .take([Self.name(0)]))
-        #expect(partitions.taken([Self.name(0)]).map(\.from) == [offset])
+        #expect(partitions.finishAssigning([Self.name(0)]).map(\.from) == [offset])
     }
 
-    @Test func whatIsNotGivenUpInTimeIsLost() {
+    @Test func aPartitionNotReleasedInTimeIsLost() {
         var partitions = Self.reading()
         _ = partitions.assign(Self.assigned(1), until: Self.start)
         #expect(partitions.nextStep(busy: { [Self.name(0)] }) == nil)
         #expect(partitions.nextDeadline == Self.start)
         #expect(partitions.expire(now: Self.start) == [Self.name(0)])
-        #expect(partitions.isUnconfirmed)
+        #expect(partitions.needsAcknowledgement)
         #expect(partitions.nextStep(busy: { [] }) == .lose([Self.name(0)]))
         #expect(partitions.nextStep(busy: { [] }) == nil)
     }
 
-    @Test func aTopicMadeAgainIsReadAnew() {
+    @Test func aRecreatedTopicIsConsumedFromScratch() {
         var partitions = Self.reading()
         let change = partitions.assign(Self.assigned(0, topicID: "another"), until: Self.start)
         #expect(change.lost == [Self.name(0)])
@@ -124,7 +124,7 @@ struct MemberDecisionTests {
 
         var all: [String] { results.withLock { $0 } }
 
-        func named(_ name: String) -> OffsetCommits.Completion {
+        func named(_ name: String) -> OffsetCommitQueue.Completion {
             { result in
                 let isGood = if case .success = result { true } else { false }
                 self.results.withLock { $0.append("\(name) \(isGood)") }
@@ -136,43 +136,43 @@ struct MemberDecisionTests {
         GroupOffset(topic: "t", partition: partition, offset: offset)
     }
 
-    @Test func commitsGatherWhileOneIsUnderWay() {
-        var commits = OffsetCommits()
+    @Test func commitsAreMergedWhileOneIsInFlight() {
+        var commits = OffsetCommitQueue()
         let answers = Answers()
         _ = commits.add([Self.offset(0, 1)], done: answers.named("a"))
         #expect(commits.next() == [Self.offset(0, 1)])
         _ = commits.add([Self.offset(0, 2), Self.offset(1, 5)], done: answers.named("b"))
         _ = commits.add([Self.offset(0, 3)], done: answers.named("c"))
         #expect(commits.next() == nil)
-        for outcome in commits.answered() { outcome.tell() }
+        for outcome in commits.succeeded() { outcome.complete() }
         #expect(commits.next() == [Self.offset(0, 3), Self.offset(1, 5)])
         let error = MillraceError.invalidArgument("no")
-        for outcome in commits.answered([Self.name(1): error]) { outcome.tell() }
+        for outcome in commits.succeeded([Self.name(1): error]) { outcome.complete() }
         #expect(answers.all == ["a true", "b false", "c true"])
-        #expect(commits.news(in: [Self.offset(0, 3), Self.offset(1, 5)]) == [Self.offset(1, 5)])
+        #expect(commits.changed(in: [Self.offset(0, 3), Self.offset(1, 5)]) == [Self.offset(1, 5)])
     }
 
     @Test func anOffsetThatIsSentAgainNeverReplacesANewerOne() {
-        var commits = OffsetCommits()
+        var commits = OffsetCommitQueue()
         let answers = Answers()
         _ = commits.add([Self.offset(0, 1), Self.offset(1, 1)], done: answers.named("old"))
         _ = commits.next()
         _ = commits.add([Self.offset(0, 2)], done: answers.named("new"))
-        commits.sendAgain()
+        commits.requeue()
         #expect(commits.next() == [Self.offset(0, 2), Self.offset(1, 1)])
-        for outcome in commits.answered() { outcome.tell() }
+        for outcome in commits.succeeded() { outcome.complete() }
         #expect(answers.all == ["old true", "new true"])
     }
 
     @Test func waitingForCommitsWithoutOffsetsEndsWithTheLastOne() {
-        var commits = OffsetCommits()
+        var commits = OffsetCommitQueue()
         let answers = Answers()
-        commits.add([], done: answers.named("idle"))?.tell()
+        commits.add([], done: answers.named("idle"))?.complete()
         _ = commits.add([Self.offset(0, 1)], done: answers.named("commit"))
         _ = commits.next()
         #expect(commits.add([], done: answers.named("wait")).map { _ in true } == nil)
         #expect(answers.all == ["idle true"])
-        for outcome in commits.answered() { outcome.tell() }
+        for outcome in commits.succeeded() { outcome.complete() }
         #expect(answers.all == ["idle true", "commit true", "wait true"])
     }
 }

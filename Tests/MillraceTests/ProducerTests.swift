@@ -22,7 +22,9 @@ import Testing
     }
 
     @Test(arguments: Millrace.Compression.allCases)
-    func recordsTravelAndAreKeptInTheCodecAskedFor(compression: Millrace.Compression) async throws {
+    func recordsAreSentAndStoredWithTheConfiguredCodec(compression: Millrace.Compression)
+        async throws
+    {
         try await FakeCluster.with { cluster, client in
             var configuration = ProducerConfiguration()
             configuration.compression = compression
@@ -51,14 +53,14 @@ import Testing
         }
     }
 
-    @Test func partitionsThatATopicGetsLaterAreWrittenToAndRead() async throws {
+    @Test func addedPartitionsAreProducedToAndConsumed() async throws {
         try await FakeCluster.with { cluster, client in
             let producer = try Producer(client: client)
             _ = try await producer.send(ProducerRecord(topic: "t", value: "old"))
             let consumer = try Consumer(
                 client: client,
                 partitions: [ConsumerAssignment(topic: "t", partition: 0, start: .earliest)],
-                followsGrowth: true)
+                includesNewPartitions: true)
             var iterator = consumer.makeAsyncIterator()
             #expect(try await iterator.next()?.partition == 0)
 
@@ -76,7 +78,7 @@ import Testing
         }
     }
 
-    @Test func orderSurvivesFailuresThatPass() async throws {
+    @Test func orderSurvivesTransientFailures() async throws {
         try await FakeCluster.with { cluster, client in
             cluster.state.withLock {
                 $0.produceFaults = [
@@ -110,8 +112,7 @@ import Testing
         }
     }
 
-    @Test func whatIsSentAgainAfterALostAnswerIsTakenOnceUnlessBatchesAreNotNumbered() async throws
-    {
+    @Test func aRetryAfterALostResponseIsDeduplicatedOnlyWithIdempotence() async throws {
         for isIdempotent in [true, false] {
             try await FakeCluster.with { cluster, client in
                 cluster.state.withLock {
@@ -130,7 +131,7 @@ import Testing
         }
     }
 
-    @Test func everyRecordIsThereOnceInOrderAndWhereItIsSaidToBeWhateverFails() async throws {
+    @Test func recordsAreWrittenOnceInOrderAtTheReportedOffsetsDespiteFaults() async throws {
         try await FakeCluster.with(brokers: 3) { cluster, client in
             cluster.state.withLock { state in
                 state.afterProduce = { state in
@@ -170,7 +171,7 @@ import Testing
         }
     }
 
-    @Test func aProducerThatBrokersHaveForgottenGoesOnInOrder() async throws {
+    @Test func aProducerWhoseStateExpiredContinuesInOrder() async throws {
         try await FakeCluster.with { cluster, client in
             let producer = try Producer(client: client)
             for value in ["a", "b", "c"] {
@@ -182,7 +183,7 @@ import Testing
         }
     }
 
-    @Test func withoutAnybodyToGiveIdsRecordsAreSentAllTheSame() async throws {
+    @Test func recordsAreSentEvenIfNoProducerIDIsAvailable() async throws {
         try await FakeCluster.with { cluster, client in
             cluster.state.withLock { $0.hasController = false }
             var configuration = ProducerConfiguration()
@@ -194,7 +195,7 @@ import Testing
         }
     }
 
-    @Test func aLeaderThatSaysNothingIsLeftForItsSuccessor() async throws {
+    @Test func anUnresponsiveLeaderIsAbandonedForItsSuccessor() async throws {
         try await FakeCluster.with { cluster, client in
             cluster.state.withLock {
                 $0.produceFaults = [.silence]
@@ -212,7 +213,7 @@ import Testing
         }
     }
 
-    @Test func fiveBatchesAreUnderWayWithoutAnAnswerAndKeepTheirOrder() async throws {
+    @Test func fiveBatchesCanBeInFlightAndKeepTheirOrder() async throws {
         try await FakeCluster.with { cluster, client in
             let producer = try Producer(client: client, configuration: .small())
             _ = try await producer.send(ProducerRecord(topic: "t", value: "first"))
@@ -229,7 +230,7 @@ import Testing
         }
     }
 
-    @Test func aSubmittedRecordCanBeAskedWhereItIsOrLeftAlone() async throws {
+    @Test func aSubmittedRecordCanBeAwaitedOrIgnored() async throws {
         try await FakeCluster.with { cluster, client in
             let producer = try Producer(client: client)
             try await producer.submit(ProducerRecord(topic: "t", value: "a"))
@@ -242,7 +243,7 @@ import Testing
         }
     }
 
-    @Test func aPartitionerOfTheProgramChoosesAndMayLeaveItToTheKey() async throws {
+    @Test func aCustomPartitionerChoosesOrFallsBackToTheKey() async throws {
         try await FakeCluster.with(partitions: 4) { cluster, client in
             var configuration = ProducerConfiguration()
             configuration.partitioner = .custom { topic, key, value, count in
@@ -291,7 +292,7 @@ import Testing
         }
     }
 
-    @Test func aRefusedBatchTakesNoOtherWithIt() async throws {
+    @Test func aRejectedBatchDoesNotFailOtherBatches() async throws {
         try await FakeCluster.with { cluster, client in
             cluster.state.withLock {
                 $0.largestBatch = 2000
@@ -315,7 +316,7 @@ import Testing
         }
     }
 
-    @Test func anUnknownTopicIsSaidToBeUnknown() async throws {
+    @Test func anUnknownTopicIsReported() async throws {
         try await FakeCluster.with { _, client in
             let producer = try Producer(client: client)
             let error = await #expect(throws: MillraceError.self) {
@@ -341,7 +342,7 @@ import Testing
         }
     }
 
-    @Test func recordsGatherIntoFewRequestsUnderLoad() async throws {
+    @Test func recordsAreBatchedIntoFewRequestsUnderLoad() async throws {
         try await FakeCluster.with { cluster, client in
             var configuration = ProducerConfiguration()
             configuration.linger = .seconds(1)
@@ -353,7 +354,7 @@ import Testing
         }
     }
 
-    @Test func sendWaitsForRoomInAFullBuffer() async throws {
+    @Test func sendWaitsForSpaceInAFullBuffer() async throws {
         try await FakeCluster.with { cluster, client in
             var configuration = ProducerConfiguration.small()
             configuration.bufferBytes = 2000
@@ -372,7 +373,7 @@ import Testing
         }
     }
 
-    @Test func whatIsAbandonedFailsAndNothingHangs() async throws {
+    @Test func abandonedRecordsFailAndNothingHangs() async throws {
         try await FakeCluster.with { cluster, client in
             cluster.state.withLock { $0.produceFaults = [.silence] }
             let producer = try Producer(client: client)
@@ -387,7 +388,7 @@ import Testing
                 }
                 #expect(isAccepted)
             }
-            await producer.abandon()
+            await producer.closeImmediately()
             await producer.flush()
             #expect(
                 outcomes.withLock { $0.map { $0?.code } } == ["CLIENT_CLOSED", "CLIENT_CLOSED"])

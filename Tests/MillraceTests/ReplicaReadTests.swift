@@ -28,8 +28,8 @@ import Testing
     private func values(_ consumer: Consumer, _ count: Int) async throws -> [String] {
         var values: [String] = []
         while values.count < count {
-            let records = try await consumer.nextRecords(
-                upTo: count - values.count, within: .seconds(20))
+            let records = try await consumer.poll(
+                maxRecords: count - values.count, timeout: .seconds(20))
             guard !records.isEmpty else { break }
             values += records.map { $0.value.map { String(buffer: $0) } ?? "" }
         }
@@ -41,7 +41,7 @@ import Testing
         cluster.state.withLock { $0.readers.last }
     }
 
-    @Test func aReaderGoesWhereTheLeaderSendsIt() async throws {
+    @Test func aConsumerUsesThePreferredReadReplica() async throws {
         try await withReader { cluster, client, consumer in
             #expect(try await values(consumer, 10) == (0..<10).map { "\($0)" })
             try await ConsumerTests.fill(client, ["10"])
@@ -87,7 +87,7 @@ import Testing
         }
     }
 
-    @Test func aReplicaThatFallsSilentIsLeft() async throws {
+    @Test func anUnresponsiveReplicaIsLeft() async throws {
         try await withReader({ $0.maxWait = .milliseconds(100) }) { cluster, client, consumer in
             #expect(try await values(consumer, 10).count == 10)
             cluster.state.withLock { $0.silent = [2] }
@@ -109,7 +109,7 @@ import Testing
         }
     }
 
-    @Test func readingToTheEndMeansToThatOfTheLeader() async throws {
+    @Test func readingToTheEndUsesTheLeadersEndOffset() async throws {
         try await withReader({ $0.stopsAtEnd = true }) { cluster, _, consumer in
             cluster.state.withLock { $0.behind[2] = 4 }
             var read: [String] = []
@@ -118,7 +118,7 @@ import Testing
         }
     }
 
-    @Test func ownWritesAreReadFromAReplicaThatHearsOfThemLate() async throws {
+    @Test func ownWritesAreReadFromALaggingReplica() async throws {
         try await FakeCluster.with(brokers: 3) { cluster, client in
             try await ConsumerTests.fill(client, ["a", "b"])
             cluster.state.withLock { $0.suggestions = ["west": 2] }
@@ -145,10 +145,10 @@ import Testing
     }
 
     private struct LastSelector: ReplicaSelector {
-        func replica(for partition: ReadablePartition) -> Int32? { partition.replicas.last?.broker }
+        func replica(for partition: PartitionView) -> Int32? { partition.replicas.last?.broker }
     }
 
-    @Test func aSelectorOfOnesOwnChooses() async throws {
+    @Test func aCustomSelectorChoosesTheReplica() async throws {
         try await withReader({ $0.replicaSelector = LastSelector() }) { cluster, _, consumer in
             let read = try await values(consumer, 10)
             #expect(read.count == 10)
@@ -165,32 +165,32 @@ import Testing
         leader: 1, leaderEpoch: 1, isr: [1, 2, 3])
 
     private func step(
-        _ route: inout ReplicaRoute, after time: TimeAmount,
+        _ route: inout ReadReplicaRouter, after time: TimeAmount,
         _ partition: ClusterMetadata.Partition = partition, latencies: [NodeID: Duration] = [:]
-    ) -> ReplicaRoute.Step {
+    ) -> ReadReplicaRouter.Target {
         route.next(
             for: TopicPartition(topic: "t", partition: 0), partition, now: Self.start + time,
             racks: [1: "east", 2: "west", 3: "north"]
         ) { latencies[$0] }
     }
 
-    private func route(_ selector: any ReplicaSelector) -> ReplicaRoute {
+    private func route(_ selector: any ReplicaSelector) -> ReadReplicaRouter {
         var configuration = ConsumerConfiguration()
         configuration.rack = "west"
         configuration.replicaSelector = selector
-        return ReplicaRoute(configuration)
+        return ReadReplicaRouter(configuration)
     }
 
-    @Test func aReplicaThatRefusedRestsForLongerEachTime() {
+    @Test func aReplicaThatRejectsFetchesIsAvoidedForLongerEachTime() {
         var route = route(.preferred)
-        #expect(step(&route, after: .zero) == .leader(asks: true))
-        route.suggested(2, now: Self.start)
+        #expect(step(&route, after: .zero) == .leader(sendsRack: true))
+        route.setPreferredReplica(2, now: Self.start)
         var now = TimeAmount.zero
         var rests: [Int64] = []
         for _ in 0..<7 {
             #expect(step(&route, after: now) == .replica(2))
             let refusal = now
-            route.refused(by: 2, now: Self.start + now)
+            route.recordFailure(of: 2, now: Self.start + now)
             while step(&route, after: now) != .replica(2) { now = now + .milliseconds(100) }
             rests.append((now - refusal).nanoseconds / 1_000_000_000)
         }
@@ -200,16 +200,16 @@ import Testing
 
     @Test func aChangeOfTheReplicasIsAReasonToAskTheLeaderAgain() {
         var route = route(.preferred)
-        #expect(step(&route, after: .zero) == .leader(asks: true))
-        route.suggested(2, now: Self.start)
+        #expect(step(&route, after: .zero) == .leader(sendsRack: true))
+        route.setPreferredReplica(2, now: Self.start)
         #expect(step(&route, after: .zero) == .replica(2))
         var smaller = Self.partition
         smaller.isr = [1, 3]
         #expect(!route.isInSync(smaller))
-        #expect(step(&route, after: .seconds(1), smaller) == .leader(asks: true))
+        #expect(step(&route, after: .seconds(1), smaller) == .leader(sendsRack: true))
         // A suggestion from a leader with stale metadata is ignored.
-        route.suggested(2, now: Self.start + .seconds(1))
-        #expect(step(&route, after: .seconds(1), smaller) == .leader(asks: false))
+        route.setPreferredReplica(2, now: Self.start + .seconds(1))
+        #expect(step(&route, after: .seconds(1), smaller) == .leader(sendsRack: false))
     }
 
     /// Returns a consumer's waiting time over ten simulated minutes, at one request per second with the given latency.
@@ -223,15 +223,15 @@ import Testing
         var last: NodeID?
         for second in 0..<600 {
             let now = Self.start + .seconds(Int64(second))
-            func next() -> ReplicaRoute.Step {
+            func next() -> ReadReplicaRouter.Target {
                 route.next(
                     for: TopicPartition(topic: "t", partition: 0), Self.partition, now: now,
                     racks: racks
                 ) { latency($0, second) }
             }
             var step = next()
-            if step == .leader(asks: true) {
-                route.suggested(suggestion, now: now)
+            if step == .leader(sendsRack: true) {
+                route.setPreferredReplica(suggestion, now: now)
                 step = next()
             }
             let broker = if case .replica(let broker) = step { broker } else { NodeID(1) }
@@ -284,8 +284,8 @@ import Testing
 
     @Test func anAdaptiveReaderLeavesAReplicaThatIsMuchSlowerThanOthers() {
         var route = route(.adaptive)
-        #expect(step(&route, after: .zero) == .leader(asks: true))
-        route.suggested(2, now: Self.start)
+        #expect(step(&route, after: .zero) == .leader(sendsRack: true))
+        route.setPreferredReplica(2, now: Self.start)
         let usual: [NodeID: Duration] = [
             1: .milliseconds(9), 2: .milliseconds(1), 3: .milliseconds(12),
         ]
@@ -293,10 +293,10 @@ import Testing
         slow[2] = .milliseconds(80)
         #expect(step(&route, after: .zero) == .replica(2))
         #expect(step(&route, after: .seconds(2), latencies: usual) == .replica(2))
-        #expect(step(&route, after: .seconds(4), latencies: slow) == .leader(asks: false))
+        #expect(step(&route, after: .seconds(4), latencies: slow) == .leader(sendsRack: false))
         // The consumer retries the replica, and switches less and less often.
         var moves = 0
-        var last = ReplicaRoute.Step.leader(asks: false)
+        var last = ReadReplicaRouter.Target.leader(sendsRack: false)
         for second in 5..<235 {
             let isThere = last == .replica(2)
             let next = step(

@@ -5,19 +5,19 @@ import Testing
 @testable internal import Millrace
 
 @Suite struct RetryPolicyTests {
-    @Test func aMovedOrLostLeaderIsLookedForAgain() {
+    @Test func aMovedOrLostLeaderTriggersAMetadataRefresh() {
         #expect(FailureKind(Failure(.notLeaderOrFollower, "")) == .wrongServer)
         #expect(FailureKind(Failure(.fencedLeaderEpoch, "")) == .wrongServer)
         #expect(FailureKind(Failure(status: .unavailable, "")) == .wrongServer)
         #expect(FailureKind(Failure(status: .deadlineExceeded, "")) == .wrongServer)
     }
 
-    @Test func tooFewReplicasIsWaitedFor() {
+    @Test func notEnoughReplicasIsRetried() {
         #expect(FailureKind(Failure(.notEnoughReplicas, "")) == .transient)
         #expect(FailureKind(Failure(status: .resourceExhausted, "")) == .transient)
     }
 
-    @Test func whatWillNotChangeIsReported() {
+    @Test func permanentErrorsAreReported() {
         #expect(FailureKind(Failure(.messageTooLarge, "")) == .permanent)
         #expect(FailureKind(Failure(.invalidRecord, "")) == .permanent)
         #expect(FailureKind(Failure(status: .unimplemented, "")) == .permanent)
@@ -34,7 +34,7 @@ import Testing
         #expect(!Failure(.messageTooLarge, "").leavesOutcomeUnknown)
     }
 
-    @Test func pausesDoubleUpToTheLimit() {
+    @Test func backoffDoublesUpToTheLimit() {
         let backoff = Backoff.jittered(initial: .milliseconds(10), limit: .milliseconds(200))
         let full = [10, 20, 40, 80, 160, 200, 200].map { Duration.milliseconds($0) }
         for (failures, limit) in zip(1..., full) {

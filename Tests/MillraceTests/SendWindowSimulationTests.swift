@@ -10,7 +10,7 @@ import Testing
 
 /// Simulates one partition's send window with leader failures, lost responses, rejected batches and delayed requests.
 @Suite struct SendWindowSimulationTests {
-    @Test func everyBatchIsInTheLogOnceAndInOrderWhateverFails() throws {
+    @Test func everyBatchIsWrittenOnceAndInOrderDespiteFaults() throws {
         for seed in Seeds.chosen(usually: 100) {
             var world = try ProducerWorld(seed: seed)
             let complaint = world.run()
@@ -36,7 +36,7 @@ private struct ProducerWorld {
     struct Reply {
         var connection: Int
         var request: Int
-        var answer: SendWindow<Int>.Answer
+        var answer: SendWindow<Int>.Response
         var position = 0
     }
 
@@ -125,7 +125,7 @@ private struct ProducerWorld {
         if happens(onceIn: 60) {
             loseConnection()
             for call in calls.sorted() {
-                _ = window.answered(call, .refused(isOutcomeUnknown: true), now: time)
+                _ = window.handleResponse(call, .retriable(isOutcomeUnknown: true), now: time)
                 mustPause = true
             }
             calls = []
@@ -138,7 +138,7 @@ private struct ProducerWorld {
             for (_, header) in log { producers.apply(header) }
             leader += 1
             loseConnection()
-            window.giveUpRequests()
+            window.abandonRequests()
             calls = []
         }
         if happens(onceIn: 80) {
@@ -172,9 +172,9 @@ private struct ProducerWorld {
             var reply = Reply(
                 connection: request.connection, request: request.number, answer: .outOfSequence)
             if request.batches.contains(where: Self.isTooLarge) {
-                reply.answer = .failed(.tooLarge, mayConcernOneBatch: true)
+                reply.answer = .failed(.tooLarge, mayBeBatchSpecific: true)
             } else if happens(onceIn: 40) {
-                reply.answer = .refused(isOutcomeUnknown: false)
+                reply.answer = .retriable(isOutcomeUnknown: false)
             } else {
                 append(request, &reply)
             }
@@ -225,7 +225,7 @@ private struct ProducerWorld {
         replies.removeAll { $0.position <= committed }
         for reply in due.shuffled(using: &random) where reply.connection == connection {
             guard calls.remove(reply.request) != nil else { continue }
-            if window.answered(reply.request, reply.answer, now: time) { mustPause = true }
+            if window.handleResponse(reply.request, reply.answer, now: time) { mustPause = true }
         }
     }
 
@@ -234,7 +234,7 @@ private struct ProducerWorld {
             mustPause = false
             pausedUntil = now + 10
         }
-        for (entry, result) in window.takeOver() {
+        for (entry, result) in window.takeCompleted() {
             outcomes[entry.batch] = Outcome(
                 offset: try? result.get(), isUnknown: entry.isOutcomeUnknown)
         }
@@ -249,8 +249,8 @@ private struct ProducerWorld {
                 header.recordCount = Int32(entry.recordCount)
                 header.lastOffsetDelta = header.recordCount - 1
                 header.producerID = 7
-                header.producerEpoch = entry.number?.epoch ?? -1
-                header.baseSequence = entry.number?.sequence ?? -1
+                header.producerEpoch = entry.sequence?.epoch ?? -1
+                header.baseSequence = entry.sequence?.sequence ?? -1
                 return header
             }
             requests.append(
@@ -262,17 +262,17 @@ private struct ProducerWorld {
 
     private mutating func addBatches() {
         let count =
-            switch window.room {
-            case .anything: Int.random(in: 0...5, using: &random)
+            switch window.capacity {
+            case .anyBatch: Int.random(in: 0...5, using: &random)
             case .fullBatches(let count): Int.random(in: 0...count, using: &random)
-            case .nothing: 0
+            case .blocked: 0
             }
         let last = min(nextBatch + count, Self.batchCount)
         while nextBatch < last {
             let recordCount = Int.random(in: 1...4, using: &random)
             let entry = SendWindow.Entry(
                 nextBatch, recordCount: recordCount, byteCount: 100, createdAt: time)
-            window.append([entry], isNumbered: true)
+            window.append([entry], isIdempotent: true)
             nextBatch += 1
         }
     }

@@ -5,14 +5,14 @@ import Testing
 @testable internal import Millrace
 
 @Suite struct SendWindowTests {
-    @Test func fiveBatchesAreUnderWayAtOnceWhenTheFirstHasArrived() {
+    @Test func fiveBatchesAreInFlightOnceTheFirstIsAcknowledged() {
         let window = TestWindow()
         window.append(0..<1)
         #expect(window.send() == [0])
-        #expect(window.room == .nothing)
+        #expect(window.room == .blocked)
         window.answer(0, .appended(0))
         #expect(window.over() == [0])
-        #expect(window.room == .anything)
+        #expect(window.room == .anyBatch)
 
         for batch in 1..<4 {
             window.append(batch..<(batch + 1))
@@ -22,7 +22,7 @@ import Testing
         #expect(window.numbers == [.init(0, 10), .init(0, 20), .init(0, 30)])
     }
 
-    @Test func batchesThatWaitTravelTogether() {
+    @Test func waitingBatchesAreSentTogether() {
         let window = TestWindow(flowing: 1)
         window.append(2..<4)
         #expect(window.send() == [2, 3])
@@ -32,19 +32,19 @@ import Testing
         #expect(window.offsets() == [10, 70, 80])
     }
 
-    @Test func afterFiveBatchesTheNextOnesGatherUntilAllAnswersAreThere() {
+    @Test func afterFiveBatchesTheNextOnesWaitForAllResponses() {
         let window = TestWindow(flowing: 3)
         window.append(4..<6)
         #expect(window.send() == [4, 5])
         for batch in 1..<4 { window.answer(batch, .appended(Int64(batch) * 10)) }
         #expect(window.over() == [1, 2, 3])
-        #expect(window.room == .nothing)
+        #expect(window.room == .blocked)
         window.answer(4, .appended(40))
         #expect(window.over() == [4, 5])
-        #expect(window.room == .anything)
+        #expect(window.room == .anyBatch)
     }
 
-    @Test func whatMayBeInTheLogIsSentAgainAlone() {
+    @Test func aBatchWithAnUnknownOutcomeIsRetriedAlone() {
         let window = TestWindow(flowing: 1)
         window.append(2..<4)
         #expect(window.send() == [2, 3])
@@ -54,7 +54,7 @@ import Testing
         #expect([window.send(), window.send()] == [[2], [3]])
     }
 
-    @Test func answersAreToldInTheOrderOfTheBatches() {
+    @Test func resultsAreReportedInBatchOrder() {
         let window = TestWindow(flowing: 3)
         window.answer(2, .appended(20))
         #expect(window.over() == [])
@@ -63,9 +63,9 @@ import Testing
         #expect(window.over() == [1, 2])
     }
 
-    @Test func afterALostAnswerTheOldestBatchGoesAloneUnderItsNumber() {
+    @Test func afterALostResponseTheOldestBatchIsRetriedAloneWithItsSequence() {
         let window = TestWindow(flowing: 3)
-        #expect(window.answer(1, .refused(isOutcomeUnknown: true)))
+        #expect(window.answer(1, .retriable(isOutcomeUnknown: true)))
         #expect(window.send() == [])
         // These are rejected only because the first is missing, so no backoff is needed.
         #expect(!window.answer(2, .outOfSequence))
@@ -78,9 +78,9 @@ import Testing
         #expect(window.send() == [2, 3])
     }
 
-    @Test func aBatchThatIsRefusedForGoodLeavesItsNumberToTheNext() {
+    @Test func aPermanentlyRejectedBatchPassesItsSequenceToTheNext() {
         let window = TestWindow(flowing: 3)
-        window.answer(1, .failed(.tooLarge, mayConcernOneBatch: true))
+        window.answer(1, .failed(.tooLarge, mayBeBatchSpecific: true))
         window.answer(2, .outOfSequence)
         window.answer(3, .outOfSequence)
         #expect(window.over() == [1])
@@ -125,7 +125,7 @@ import Testing
         #expect(window.send() == [])
     }
 
-    @Test func aProducerThatIsForgottenBeginsANewEpochAtOnce() {
+    @Test func aProducerWhoseStateExpiredBumpsItsEpochAtOnce() {
         let window = TestWindow(flowing: 1)
         window.answer(1, .outOfSequence)
         #expect(window.send() == [1])
@@ -144,13 +144,13 @@ import Testing
         #expect(window.send() == [3])
     }
 
-    @Test func withoutNumbersBatchesTravelTogetherAndTheNextWait() {
+    @Test func withoutIdempotenceOnlyOneRequestIsInFlight() {
         let window = TestWindow()
         window.append(0..<3, isNumbered: false)
         #expect(window.send() == [0, 1, 2])
-        #expect(window.room == .nothing)
+        #expect(window.room == .blocked)
         // One batch is too large, so each is retried alone to find it.
-        window.answer(0, .failed(.tooLarge, mayConcernOneBatch: true))
+        window.answer(0, .failed(.tooLarge, mayBeBatchSpecific: true))
         #expect(window.send() == [0])
         #expect(window.send() == [])
         window.answer(0, .appended(0))
@@ -159,7 +159,7 @@ import Testing
     }
 }
 
-extension BatchNumber {
+extension EpochSequence {
     fileprivate init(_ epoch: Int16, _ sequence: Int32) {
         self.init(epoch: epoch, sequence: sequence)
     }
@@ -191,8 +191,8 @@ private final class TestWindow {
         }
     }
 
-    var room: Accumulator.Room { window.room }
-    var numbers: [BatchNumber?] { window.entries.map(\.number) }
+    var room: RecordAccumulator.SendCapacity { window.capacity }
+    var numbers: [EpochSequence?] { window.entries.map(\.sequence) }
 
     func append(
         _ batches: Range<Int>, after time: TimeAmount = .zero, isNumbered: Bool = true,
@@ -202,7 +202,7 @@ private final class TestWindow {
             SendWindow.Entry(
                 $0, recordCount: 10, byteCount: byteCount, createdAt: .testStart + time)
         }
-        window.append(entries, isNumbered: isNumbered)
+        window.append(entries, isIdempotent: isNumbered)
     }
 
     /// The batches of the next request.
@@ -215,20 +215,20 @@ private final class TestWindow {
 
     @discardableResult
     func answer(
-        _ batch: Int, _ answer: SendWindow<Int>.Answer, after time: TimeAmount = .zero
+        _ batch: Int, _ answer: SendWindow<Int>.Response, after time: TimeAmount = .zero
     ) -> Bool {
-        window.answered(requests[batch] ?? 0, answer, now: .testStart + time)
+        window.handleResponse(requests[batch] ?? 0, answer, now: .testStart + time)
     }
 
-    func giveUp() { window.giveUpRequests() }
+    func giveUp() { window.abandonRequests() }
 
     func expire(after time: TimeAmount) {
         window.fail(createdUpTo: .testStart + time, .closed)
     }
 
     /// Returns the completed batches.
-    func over() -> [Int] { window.takeOver().map(\.entry.batch) }
+    func over() -> [Int] { window.takeCompleted().map(\.entry.batch) }
 
     /// Returns the offsets of the batches that completed successfully.
-    func offsets() -> [Int64] { window.takeOver().compactMap { try? $0.result.get() } }
+    func offsets() -> [Int64] { window.takeCompleted().compactMap { try? $0.result.get() } }
 }

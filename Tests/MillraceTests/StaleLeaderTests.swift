@@ -8,7 +8,7 @@ import Testing
 
 /// Leaders that have been replaced, or may have been, without knowing it.
 @Suite(.timeLimit(.minutes(1))) struct StaleLeaderTests {
-    @Test func readingToTheEndMeansToThatOfTheNewestLeader() async throws {
+    @Test func readingToTheEndUsesTheNewestLeadersEndOffset() async throws {
         try await FakeCluster.with(brokers: 3) { cluster, client in
             try await ConsumerTests.fill(client, (0..<100).map { "\($0)" })
             cluster.cutOff(1)
@@ -27,7 +27,7 @@ import Testing
         }
     }
 
-    @Test func theEndWaitsForALeaderThatIsElectedOnlyNow() async throws {
+    @Test func theEndOffsetWaitsForAPendingElection() async throws {
         try await FakeCluster.with(brokers: 3) { cluster, client in
             try await ConsumerTests.fill(client, ["a"])
             cluster.cutOff(1)
@@ -37,7 +37,7 @@ import Testing
                 state.partitions[0].move(to: 3)
                 // Another producer has written to the new leader in the meantime.
                 var batch = state.partitions[0].batches[0]
-                RecordBatches.number(
+                RecordBatches.setProducerState(
                     &batch, producerID: -1, producerEpoch: -1, baseSequence: -1)
                 if let headers = try? RecordBatches.headers(of: batch) {
                     _ = try? state.partitions[0].append(batch, headers)
@@ -59,7 +59,7 @@ import Testing
         }
     }
 
-    @Test func anEndThatOthersMayKnowBetterIsAnErrorAfterATime() async throws {
+    @Test func anEndOffsetThatMayBeStaleFailsAfterATimeout() async throws {
         try await FakeCluster.with(brokers: 3) { cluster, client in
             try await ConsumerTests.fill(client, ["a", "b"])
             cluster.cutOff(1)
@@ -91,7 +91,7 @@ import Testing
 
     // MARK: Leader failures
 
-    @Test func whoTakesOverIsLookedForOftenButNotForLong() async throws {
+    @Test func leaderLookupsAreFrequentAtFirstAndThenBackOff() async throws {
         try await FakeCluster.with(brokers: 3) { cluster, client in
             try await ConsumerTests.fill(client, ["a"])
             await cluster.kill(1)
@@ -108,14 +108,14 @@ import Testing
         }
     }
 
-    @Test func oneSearchServesAllPartitions() async throws {
+    @Test func oneLookupServesAllPartitions() async throws {
         try await FakeCluster.with(brokers: 3) { cluster, client in
             try await ConsumerTests.fill(client, ["a"])
             let asked = cluster.state.withLock { $0.metadataRequests }
             let core = client.core
             await core.run {
                 let leader = core.metadata.leader(of: 0, in: "t")?.address
-                for _ in 0..<200 { core.seekSuccessors(of: leader) }
+                for _ in 0..<200 { core.discoverNewLeaders(of: leader) }
             }
             while cluster.state.withLock({ $0.metadataRequests }) < asked + 2 {
                 try await Task.sleep(for: .milliseconds(10))
@@ -129,7 +129,7 @@ import Testing
 
     // MARK: Leader hints
 
-    @Test func whoIsRefusedGoesToTheLeaderThatIsNamed() async throws {
+    @Test func aRejectedClientFollowsTheLeaderHint() async throws {
         try await FakeCluster.with(brokers: 3) { cluster, client in
             try await ConsumerTests.fill(client, ["a"])
             let consumer = try Consumer(
@@ -146,7 +146,7 @@ import Testing
         }
     }
 
-    @Test func brokersThatNameEachOtherKeepNobodyBusy() async throws {
+    @Test func circularLeaderHintsCauseNoBusyLoop() async throws {
         try await FakeCluster.with(brokers: 2) { cluster, client in
             try await ConsumerTests.fill(client, ["a"])
             let start = ContinuousClock.now
@@ -175,56 +175,56 @@ import Testing
 
     private static let brokers = (1...5).map { BrokerAddress(host: "b", port: $0) }
 
-    @Test func aRoundEndsWithTheFirstConfirmedAnswerAndAsksMoreAndMoreUntilThen() {
+    @Test func aRefreshQueriesMoreBrokersUntilOneResponseIsConfirmed() {
         var round = MetadataRound()
         let brokers = Self.brokers
         var asked = [round.next(of: brokers)]
-        #expect(!round.isOver)
+        #expect(!round.isComplete)
         asked.append(round.next(of: brokers))
-        round.answered(brokers[0], isConfirmed: false)
+        round.recordResponse(brokers[0], isConfirmed: false)
         asked.append(round.next(of: brokers))
-        round.failed()
+        round.recordFailure()
         asked.append(round.next(of: brokers))
-        round.answered(brokers[2], isConfirmed: true)
+        round.recordResponse(brokers[2], isConfirmed: true)
         asked.append(round.next(of: brokers))
         #expect(asked == [[brokers[0]], [], [brokers[1]], [brokers[2], brokers[3]], []])
-        #expect(round.isOver)
-        #expect(round.verdict(amongst: brokers) == .undecided(silent: []))
+        #expect(round.isComplete)
+        #expect(round.endOffsetDecision(among: brokers) == .undecided(unreachable: []))
     }
 
-    @Test func onlyTheWordOfAllBrokersReplacesThatOfAController() {
+    @Test func withoutAControllerAllBrokersMustAgree() {
         var round = MetadataRound()
         let brokers = Array(Self.brokers[..<2])
-        #expect(round.verdict(amongst: []) == .undecided(silent: []))
+        #expect(round.endOffsetDecision(among: []) == .undecided(unreachable: []))
         _ = round.next(of: brokers)
-        round.answered(brokers[0], isConfirmed: false)
-        #expect(round.verdict(amongst: brokers) == .undecided(silent: [brokers[1]]))
+        round.recordResponse(brokers[0], isConfirmed: false)
+        #expect(round.endOffsetDecision(among: brokers) == .undecided(unreachable: [brokers[1]]))
         _ = round.next(of: brokers)
-        round.answered(brokers[1], isConfirmed: false)
-        #expect(round.verdict(amongst: brokers) == .agreed)
+        round.recordResponse(brokers[1], isConfirmed: false)
+        #expect(round.endOffsetDecision(among: brokers) == .agreed)
     }
 
-    @Test func idleReadersAskOnceAMinuteInTheEndAndCutOffOnesEveryFewSeconds() {
-        for (doubt, expected) in [(LeaderDoubt.quiet, 60...76), (.cutOff, 880...1150)] {
-            var watch = LeaderWatch()
+    @Test func idleConsumersRefreshEveryMinuteAndIsolatedOnesEveryFewSeconds() {
+        for (doubt, expected) in [(LeaderSuspicion.idle, 60...76), (.unreachable, 880...1150)] {
+            var watch = StaleLeaderDetector()
             let count = (0..<7200).count { step in
                 let now = NIODeadline.uptimeNanoseconds(0) + .milliseconds(500 * Int64(step))
-                return watch.shouldAsk(because: doubt, now: now)
+                return watch.shouldRefresh(because: doubt, now: now)
             }
             #expect(expected.contains(count))
         }
-        var watch = LeaderWatch()
-        let asksWithoutDoubt = watch.shouldAsk(because: nil, now: .now())
+        var watch = StaleLeaderDetector()
+        let asksWithoutDoubt = watch.shouldRefresh(because: nil, now: .now())
         #expect(!asksWithoutDoubt)
     }
 
-    @Test func theLongerItIsQuietTheMoreRarelyABrokerIsAskedWhetherItIsThere() {
-        #expect(ContactPace.interval(afterQuiet: .milliseconds(100)) == nil)
+    @Test func livenessProbesBackOffWhileIdle() {
+        #expect(KeepAlivePolicy.interval(afterIdle: .milliseconds(100)) == nil)
         var asked: [TimeAmount] = []
         // Check every half second for an hour.
         for step in 0..<7200 {
             let quiet = TimeAmount.milliseconds(500 * Int64(step))
-            guard let interval = ContactPace.interval(afterQuiet: quiet) else { continue }
+            guard let interval = KeepAlivePolicy.interval(afterIdle: quiet) else { continue }
             if asked.last.map({ $0 + interval <= quiet }) ?? true { asked.append(quiet) }
         }
         #expect(asked.first == .milliseconds(500))

@@ -8,9 +8,9 @@ import Testing
 @testable internal import Millrace
 
 @Suite struct WireCodingTests {
-    @Test func aProduceRequestInPiecesIsTheMessageItStandsFor() throws {
+    @Test func aChunkedProduceRequestMatchesItsProtobufEncoding() throws {
         let batches = [ByteBuffer(string: "first"), ByteBuffer(string: "second")]
-        let pieces = try ProduceRequestCoding.pieces(
+        let pieces = try ProduceRequestCoding.buffers(
             topic: "t", partition: 3, acks: .all, timeout: .seconds(1), batches: batches)
         let joined = pieces.flatMap { Array($0.readableBytesView) }
         let request = try WireProduceRequest(serializedBytes: joined)
@@ -19,7 +19,7 @@ import Testing
         #expect(Array(request.recordBatches) == Array("firstsecond".utf8))
     }
 
-    @Test func aFetchAnswerIsReadWithoutItsMessageType() throws {
+    @Test func aFetchResponseIsDecodedWithoutItsMessageType() throws {
         var message = WireFetchResponse()
         message.highWatermark = 12
         message.logStartOffset = 0
@@ -27,7 +27,7 @@ import Testing
         message.records = [WireRecord()]
         message.recordBatches = Data("batches".utf8)
         let bytes: [UInt8] = try message.serializedBytes()
-        let answer = try FetchAnswer(decoding: ByteBuffer(bytes: bytes))
+        let answer = try FetchResponseView(decoding: ByteBuffer(bytes: bytes))
         #expect(answer.highWatermark == 12 && answer.logStartOffset == 0)
         #expect(answer.leaderEpoch == 4)
         #expect(String(buffer: answer.batches) == "batches")
@@ -46,15 +46,15 @@ import Testing
         #expect(try ProducerSender.baseOffset(in: .encoding(message)) == taken)
     }
 
-    @Test func aLagThatDoesNotFitIsTheLargestThereIs() {
+    @Test func anOverflowingLagSaturates() {
         var progress = ConsumerProgress(ConsumerConfiguration(), awaitsReader: false)
         let name = TopicPartition(topic: "t", partition: 0)
         progress.add(1, name)
         progress.started(1, at: ReadPosition(offset: Offset(.min), epoch: nil))
-        progress.noteHighWatermark(.max, of: 1)
+        progress.updateHighWatermark(.max, of: 1)
         #expect(progress.lag(of: name) == .max)
         progress.started(1, at: ReadPosition(offset: .max, epoch: nil))
-        progress.noteHighWatermark(Offset(.min), of: 1)
+        progress.updateHighWatermark(Offset(.min), of: 1)
         #expect(progress.lag(of: name) == 0)
 
         var answer = WireDescribeGroupResponse()
@@ -68,16 +68,16 @@ import Testing
         #expect(GroupDescription(answer).lag == .max)
     }
 
-    @Test func bytesThatAreNoMessageAreRefused() {
+    @Test func malformedMessagesAreRejected() {
         let seed = UInt64.random(in: 0 ... .max)
         var generator = SeededGenerator(seed: seed)
         for length in 0..<200 {
             let bytes = (0..<length).map { _ in UInt8.random(in: 0...255, using: &generator) }
             // Decoding must not trap on any input, or trust a length field.
-            let answer = try? FetchAnswer(decoding: ByteBuffer(bytes: bytes))
+            let answer = try? FetchResponseView(decoding: ByteBuffer(bytes: bytes))
             #expect((answer?.batches.readableBytes ?? 0) <= length, "seed \(seed)")
         }
         let tooLong = ByteBuffer(bytes: [15 << 3 | 2, 0xff, 0xff, 0xff, 0xff, 0x7f, 1])
-        #expect(throws: MillraceError.self) { try FetchAnswer(decoding: tooLong) }
+        #expect(throws: MillraceError.self) { try FetchResponseView(decoding: tooLong) }
     }
 }

@@ -14,7 +14,7 @@ import Testing
     ) async throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
         let listener = try await Listener.start(
-            host: "127.0.0.1", port: 0, doors: [ToyDoor()], limits: limits, group: group,
+            host: "127.0.0.1", port: 0, handlers: [ToyHandler()], limits: limits, group: group,
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
         let outcome: Result<Void, any Error>
         do {
@@ -72,7 +72,7 @@ import Testing
         }
     }
 
-    @Test func whenThereAreTooManyConnectionsIdleOnesMakeRoom() async throws {
+    @Test func idleConnectionsAreClosedAtTheConnectionLimit() async throws {
         var limits = PortLimits()
         limits.maxConnections = 3
         try await run(limits) { listener, group in

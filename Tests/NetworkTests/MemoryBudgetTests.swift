@@ -24,7 +24,7 @@ import Testing
     init() {
         var limits = MemoryLimits()
         (limits.requests, limits.responses) = (16 << 20, 16 << 20)
-        (limits.unauthenticated, limits.leastLimit) = (1 << 20, 4 << 20)
+        (limits.unauthenticated, limits.minLimit) = (1 << 20, 4 << 20)
         memory = MemoryBudget(limits) { [world] in world.time.withLock { $0 } }
     }
 
@@ -91,7 +91,7 @@ import Testing
         #expect(events.isEmpty && memory.usage(of: .requests).refusals == 2)
     }
 
-    @Test func aProvenNodeIsNeitherRefusedNorEvicted() {
+    @Test func anAuthenticatedNodeIsNeitherRejectedNorEvicted() {
         let (node, client) = (open("node"), open("client"))
         node.protect()
         client.take(15 << 20)
@@ -159,7 +159,7 @@ import Testing
     }
 
     @Test func readsWaitAtTheLimitAndOnlyClientsThatDoNotReadAreEvicted() throws {
-        var granted: [MemoryBudget.Share] = []
+        var granted: [MemoryBudget.Reservation] = []
         let large = open("large")
         let response = large.share(ofResponse: 8 << 20)
         let consumers = (0..<10).map { open("\($0)") }
@@ -179,7 +179,7 @@ import Testing
         withExtendedLifetime((response, granted)) {}
     }
 
-    @Test func itIsKnownForHowLongAndByWhomAPoolIsExhausted() {
+    @Test func usageReportsExhaustedTimeAndLargestHolder() {
         let account = open("a", host: "10.0.0.7")
         account.take(9 << 20)
         pass(.seconds(40))

@@ -15,15 +15,16 @@ import Testing
         limits.maxIdleTime = .seconds(80)
         let channel = EmbeddedChannel(loop: loop)
         let connection = PortConnection(
-            channel, listener: "TOYS", reception: Reception(doors: [ToyDoor()]), limits: limits,
+            channel, listener: "TOYS", detector: ProtocolDetector(handlers: [ToyHandler()]),
+            limits: limits,
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
-        try connection.recognize()
+        try connection.detectProtocol()
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
         try channel.writeInbound(ByteBuffer(string: "TOY!"))
         return (channel, connection)
     }
 
-    @Test func aConnectionWithoutARequestIsClosedAfterAWhile() throws {
+    @Test func anIdleConnectionTimesOut() throws {
         let (channel, _) = try connect()
         loop.advanceTime(by: .seconds(75))
         #expect(channel.isActive)
@@ -31,7 +32,7 @@ import Testing
         #expect(!channel.isActive)
     }
 
-    @Test func everyRequestBeginsTheWhileAnew() throws {
+    @Test func everyRequestResetsTheIdleTimeout() throws {
         let (channel, _) = try connect()
         for _ in 0..<5 {
             loop.advanceTime(by: .seconds(75))
@@ -46,17 +47,17 @@ import Testing
         #expect(!channel.isActive)
     }
 
-    @Test func onlyIdleConnectionsMakeRoom() throws {
+    @Test func closeIfIdleSparesBusyConnections() throws {
         let (idle, first) = try connect()
         let (busy, second) = try connect()
         try busy.writeInbound(ByteBuffer(string: "("))
-        first.makeRoom()
-        second.makeRoom()
+        first.closeIfIdle()
+        second.closeIfIdle()
         #expect(!idle.isActive)
         #expect(busy.isActive)
     }
 
-    @Test func aRequestUnderWayEndsBeforeItsConnection() throws {
+    @Test func gracefulShutdownWaitsForTheRequestInFlight() throws {
         let (channel, connection) = try connect()
         try channel.writeInbound(ByteBuffer(string: "("))
         connection.shutDownGracefully()

@@ -9,8 +9,8 @@ import Testing
     private final class Connection {}
 
     private final class Grants: Sendable {
-        private let state = Mutex<[(name: String, share: MemoryBudget.Share)]>([])
-        func take(_ name: String, _ share: MemoryBudget.Share) {
+        private let state = Mutex<[(name: String, share: MemoryBudget.Reservation)]>([])
+        func take(_ name: String, _ share: MemoryBudget.Reservation) {
             state.withLock { $0.append((name, share)) }
         }
         func release(_ name: String) {
@@ -68,16 +68,16 @@ import Testing
         }
     }
 
-    @Test func whoMustNotWaitGetsWhatThereIsNow() {
+    @Test func takeNowGrantsOnlyFreeMemory() {
         let memory = budget(forReads: 1 << 20)
         let first = memory.takeNow(1 << 20, for: ObjectIdentifier(one))
         #expect(memory.takeNow(1 << 20, for: ObjectIdentifier(one)) == nil)
         let second = memory.takeNow(1 << 20, for: ObjectIdentifier(other))
-        #expect(second?.byteCount == MemoryBudget.leastReadBytes)
+        #expect(second?.byteCount == MemoryBudget.minReadBytes)
         #expect(first?.byteCount == 1 << 20)
     }
 
-    @Test func whatIsUsedUpIsWaitedForInOrder() {
+    @Test func waitersAreServedInOrder() {
         let memory = budget(forReads: 1 << 20)
         let grants = Grants()
         #expect(take(1 << 20, "a", for: one, of: memory, grants) == nil)
@@ -101,7 +101,7 @@ import Testing
         #expect(take(1 << 20, "stalled", for: one, of: memory, grants) == nil)
         #expect(take(100, "more", for: one, of: memory, grants) != nil)
         #expect(take(1 << 20, "a", for: other, of: memory, grants) == nil)
-        #expect(grants.bytes == [1 << 20, MemoryBudget.leastReadBytes])
+        #expect(grants.bytes == [1 << 20, MemoryBudget.minReadBytes])
         // And again each time it has read its response.
         for round in 0..<5 {
             #expect(take(1 << 20, "b\(round)", for: other, of: memory, grants) != nil)
@@ -110,7 +110,7 @@ import Testing
         }
     }
 
-    @Test func aWaiterThatIsGivenUpGetsNothing() {
+    @Test func aCancelledWaiterGetsNothing() {
         let memory = budget(forReads: 100)
         let grants = Grants()
         #expect(take(100, "a", for: one, of: memory, grants) == nil)
@@ -124,7 +124,7 @@ import Testing
         #expect(memory.usage(of: .responses).bytes == 0)
     }
 
-    @Test func aShareIsWhatWasNeededInTheEnd() {
+    @Test func aReservationIsResizedToTheActualSize() {
         let memory = budget(forReads: 1_000)
         let grants = Grants()
         guard
@@ -147,7 +147,7 @@ import Testing
     }
 
     @Test(arguments: [1, 2, 3] as [UInt64])
-    func whoeverWaitsGetsItsTurn(seed: UInt64) {
+    func noWaiterStarves(seed: UInt64) {
         var generator = SeededGenerator(seed: seed)
         let memory = budget(forReads: 300_000)
         let connections = (0..<4).map { _ in Connection() }

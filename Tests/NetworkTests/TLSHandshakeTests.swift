@@ -80,7 +80,7 @@ import Testing
     private func client(trusting authority: String, certificate: String? = nil) throws -> TLSContext
     {
         try TLSContext(
-            .client(protocol: "h2"), authorities: authority, certificate: certificate,
+            .client(protocol: "h2"), caFile: authority, certificate: certificate,
             key: certificate,
             logger: Logger(label: "test") { [lines] _ in Recorder(lines: lines) })
     }
@@ -92,7 +92,7 @@ import Testing
     ) throws -> (client: String, server: String) {
         let server = try TLSContext(
             .server(asksForCertificate: authority != nil, requiresCertificate: authority != nil),
-            authorities: authority, certificate: certificate, key: certificate)
+            caFile: authority, certificate: certificate, key: certificate)
         let channels = [EmbeddedChannel(), EmbeddedChannel()]
         var results = ["", ""]
         for (index, context) in [client, server].enumerated() {
@@ -117,7 +117,7 @@ import Testing
         return (results[0], results[1])
     }
 
-    @Test func theCertificateHasToBeForTheHostThatWasAskedFor() throws {
+    @Test func theCertificateMustMatchTheRequestedHost() throws {
         let (byAddress, byName) = (try client(trusting: address), try client(trusting: name))
         let subject = "CN=localhost,2.5.4.5=#13023432"
         #expect(try handshake(byAddress, host: "127.0.0.1", with: address).client == subject)
@@ -134,14 +134,14 @@ import Testing
 
     @Test func aClientWithoutTLSIsReported() async throws {
         let context = try TLSContext(
-            .server(asksForCertificate: false, requiresCertificate: false), authorities: nil,
+            .server(asksForCertificate: false, requiresCertificate: false), caFile: nil,
             certificate: name, key: name)
-        let door = TLSDoor(
+        let handler = TLSHandler(
             context, identify: { caller, _ in caller },
             onFailure: { [lines] _, failure in lines.all.withLock { $0.append("\(failure)") } })
         let group = MultiThreadedEventLoopGroup.singleton
         let listener = try await Listener.start(
-            host: "127.0.0.1", port: 0, entrance: door, doors: [], group: group,
+            host: "127.0.0.1", port: 0, outerHandler: handler, handlers: [], group: group,
             logger: Logger(label: "test"))
         let channel = try await ClientBootstrap(group: group)
             .connect(host: "127.0.0.1", port: listener.port).get()

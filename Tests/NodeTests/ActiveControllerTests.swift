@@ -17,55 +17,55 @@ import Testing
     private var log: FakeLog { harness.log }
     private var controller: ActiveController { harness.controller }
 
-    private typealias Answers = ControllerHarness.Answers
+    private typealias Responses = ControllerHarness.Responses
 
     private func lead(_ epoch: LeaderEpoch = 1) { harness.lead(epoch) }
     private func commitAll() { harness.commitAll() }
-    private func register(_ id: Int32, _ answers: Answers) { harness.register(id, answers) }
+    private func register(_ id: Int32, _ responses: Responses) { harness.register(id, responses) }
 
-    @Test("R23") func answersWaitForTheCommit() {
+    @Test("R23") func responsesWaitForTheCommit() {
         lead()
-        let answers = Answers()
-        register(1, answers)
-        #expect(answers.list == [])
+        let responses = Responses()
+        register(1, responses)
+        #expect(responses.list == [])
         #expect(controller.committed.brokers.isEmpty)
         commitAll()
-        #expect(answers.list == ["epoch 2"])
+        #expect(responses.list == ["epoch 2"])
         #expect(controller.committed.brokers.count == 1)
     }
 
-    @Test("R23") func refusalThatRestsOnAnUncommittedChangeWaitsToo() {
+    @Test("R23") func errorBasedOnAnUncommittedChangeWaitsToo() {
         lead()
-        let answers = Answers()
-        register(1, answers)
-        register(1, answers)
-        #expect(answers.list == [])
+        let responses = Responses()
+        register(1, responses)
+        register(1, responses)
+        #expect(responses.list == [])
         commitAll()
-        #expect(answers.list == ["epoch 2", "BROKER_NOT_AVAILABLE"])
-        register(1, answers)
-        #expect(answers.list.count == 3)
+        #expect(responses.list == ["epoch 2", "BROKER_NOT_AVAILABLE"])
+        register(1, responses)
+        #expect(responses.list.count == 3)
     }
 
     @Test("Q28") func losingTheLeadershipLeavesProposedChangesUnknown() {
         lead()
-        let answers = Answers()
-        register(1, answers)
-        register(1, answers)
+        let responses = Responses()
+        register(1, responses)
+        register(1, responses)
         controller.stoppedLeading(epoch: 1)
-        #expect(answers.list == ["REQUEST_TIMED_OUT", "NOT_CONTROLLER"])
-        register(1, answers)
-        #expect(answers.list.last == "NOT_CONTROLLER")
+        #expect(responses.list == ["REQUEST_TIMED_OUT", "NOT_CONTROLLER"])
+        register(1, responses)
+        #expect(responses.list.last == "NOT_CONTROLLER")
     }
 
     @Test("R23, Q28") func speculationEndsWithTheLeadership() {
         lead()
-        let answers = Answers()
-        register(1, answers)
+        let responses = Responses()
+        register(1, responses)
         controller.stoppedLeading(epoch: 1)
         lead(2)
-        register(1, answers)
+        register(1, responses)
         commitAll()
-        #expect(answers.list == ["REQUEST_TIMED_OUT", "epoch 3"])
+        #expect(responses.list == ["REQUEST_TIMED_OUT", "epoch 3"])
     }
 
     private func commitLevels(_ levels: Int32...) {
@@ -90,51 +90,51 @@ import Testing
         #expect(controller.isActive && controller.committed.featureLevel == 6)
     }
 
-    @Test func changeThatTheLogDoesNotTakeIsRefused() {
+    @Test func changeFailsIfTheLogRejectsIt() {
         lead()
         log.isLeader = false
-        let answers = Answers()
-        register(1, answers)
-        #expect(answers.list == ["NOT_CONTROLLER"])
+        let responses = Responses()
+        register(1, responses)
+        #expect(responses.list == ["NOT_CONTROLLER"])
     }
 
     @Test func changeThatIsTooLargeIsRefusedAsSuch() {
         lead()
         log.isTooSmall = true
-        let answers = Answers()
-        register(1, answers)
-        #expect(answers.list == ["RECORD_LIST_TOO_LARGE"])
+        let responses = Responses()
+        register(1, responses)
+        #expect(responses.list == ["RECORD_LIST_TOO_LARGE"])
         log.isTooSmall = false
-        register(1, answers)
+        register(1, responses)
         commitAll()
-        #expect(answers.list.last == "epoch 2")
+        #expect(responses.list.last == "epoch 2")
     }
 
-    private func heartbeat(_ id: Int32, epoch: BrokerEpoch, _ answers: Answers) {
+    private func heartbeat(_ id: Int32, epoch: BrokerEpoch, _ responses: Responses) {
         let request = HeartbeatRequest(
             broker: NodeID(id), epoch: epoch, appliedOffset: 0, wantsFence: false,
             wantsShutdown: false)
         controller.heartbeat(request) { result in
-            answers.list.append(
+            responses.list.append(
                 ControllerHarness.text(result.map { $0.isFenced ? "fenced" : "active" }))
         }
     }
 
     @Test func heartbeatDoesNotWaitForTheChangesOfOthers() {
         lead()
-        let answers = Answers()
-        register(1, answers)
-        heartbeat(1, epoch: 2, answers)
-        #expect(answers.list == [])
+        let responses = Responses()
+        register(1, responses)
+        heartbeat(1, epoch: 2, responses)
+        #expect(responses.list == [])
         commitAll()
-        #expect(answers.list == ["epoch 2", "fenced"])
-        register(2, answers)
-        heartbeat(1, epoch: 2, answers)
-        #expect(answers.list == ["epoch 2", "fenced", "fenced"])
-        heartbeat(1, epoch: 7, answers)
-        #expect(answers.list.count == 3)
+        #expect(responses.list == ["epoch 2", "fenced"])
+        register(2, responses)
+        heartbeat(1, epoch: 2, responses)
+        #expect(responses.list == ["epoch 2", "fenced", "fenced"])
+        heartbeat(1, epoch: 7, responses)
+        #expect(responses.list.count == 3)
         commitAll()
-        #expect(answers.list.suffix(2) == ["epoch 3", "STALE_BROKER_EPOCH"])
+        #expect(responses.list.suffix(2) == ["epoch 3", "STALE_BROKER_EPOCH"])
     }
 
     @Test func standbyNamesTheActiveController() {

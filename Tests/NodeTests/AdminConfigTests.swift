@@ -35,9 +35,9 @@ import Testing
         request.resourceType = type
         request.resourceName = name
         request.names = names
-        let answer: WireDescribeConfigsResponse = try await cluster.admin(
+        let response: WireDescribeConfigsResponse = try await cluster.admin(
             "Admin/DescribeConfigs", request, at: 101)
-        return answer.entries
+        return response.entries
     }
 
     private func code(_ body: () async throws -> Void) async -> ErrorCode? {
@@ -86,7 +86,7 @@ import Testing
         }
     }
 
-    @Test func alterationsThatMakeNoSenseAreRefused() async throws {
+    @Test func invalidAlterationsAreRejected() async throws {
         try await TestControllers.run(1) { cluster in
             let broker = try await TestBroker(1, in: cluster)
             let key = "max.message.bytes"

@@ -29,7 +29,7 @@ import Testing
         #expect(RegistrationReply(WireRegisterBrokerResponse(reply)) == reply)
     }
 
-    @Test func registrationWithoutAWholeID() {
+    @Test func registrationWithATruncatedID() {
         var wire = WireRegisterBrokerRequest()
         wire.incarnationID = Data([1, 2, 3])
         #expect { try RegistrationRequest(wire) } throws: {
@@ -96,7 +96,7 @@ import Testing
     @Test func loads() throws {
         let report = LoadReport(
             broker: 7, epoch: 12, isComplete: true,
-            disks: [DiskRoom(directory: .random(), total: 100, free: 40)],
+            disks: [DiskSpace(directory: .random(), total: 100, free: 40)],
             partitions: [
                 .init(
                     id: id, load: PartitionLoad(size: 1, bytesIn: 2, bytesOut: 3, requests: 4))
@@ -111,7 +111,7 @@ import Testing
         let report = ReplicaReport(
             broker: 7, epoch: 12,
             replicas: [
-                .init(id: id, state: .damaged, logEpoch: 3),
+                .init(id: id, state: .corrupt, logEpoch: 3),
                 .init(
                     id: id, state: .full, isLost: true, logEnd: LogEnd(epoch: 2, offset: 99)),
                 .init(id: id, state: .offline), .init(id: id, state: .online),

@@ -18,7 +18,7 @@ final class FakeLog: ProposalLog {
     var isLeader = true
     var isTooSmall = false
     var highWatermark: Offset = 0
-    var confirmsAtOnce = true
+    var confirmsImmediately = true
     private(set) var reads: [(Result<Offset, QuorumError>) -> Void] = []
 
     func propose(_ records: [[UInt8]], epoch: LeaderEpoch) throws(QuorumError) -> Offset {
@@ -30,12 +30,12 @@ final class FakeLog: ProposalLog {
     }
 
     func read(_ completion: @escaping (Result<Offset, QuorumError>) -> Void) {
-        guard !confirmsAtOnce else { return completion(.success(highWatermark)) }
+        guard !confirmsImmediately else { return completion(.success(highWatermark)) }
         reads.append(completion)
     }
 
     /// Completes the pending leadership confirmations.
-    func answerReads(_ isLeader: Bool = true) {
+    func completeReads(_ isLeader: Bool = true) {
         let reads = reads
         self.reads = []
         for read in reads {
@@ -54,7 +54,7 @@ final class FakeLog: ProposalLog {
 
 /// An `ActiveController` on a `FakeLog`.
 final class ControllerHarness {
-    final class Answers {
+    final class Responses {
         var list: [String] = []
     }
 
@@ -88,20 +88,20 @@ final class ControllerHarness {
         }
     }
 
-    func register(_ id: Int32, _ answers: Answers) {
+    func register(_ id: Int32, _ responses: Responses) {
         let request = RegistrationRequest(
             clusterID: "c", broker: NodeID(id), incarnation: .random(), host: "h", port: 1,
             directories: [], maxFeatureLevel: MetadataFeatures.supported.upperBound)
         controller.submit { state, now throws(Failure) in
             try state.registerBroker(request, now: now)
         } completion: { result in
-            answers.list.append(Self.text(result.map { "epoch \($0.epoch)" }))
+            responses.list.append(Self.text(result.map { "epoch \($0.epoch)" }))
         }
     }
 
     /// Registers and unfences a broker.
     func serve(_ id: NodeID) throws -> BrokerEpoch {
-        register(id.rawValue, Answers())
+        register(id.rawValue, Responses())
         commitAll()
         let epoch = try #require(controller.committed.brokers[id]?.epoch)
         controller.heartbeat(
@@ -122,9 +122,9 @@ final class ControllerHarness {
         commitAll()
     }
 
-    func read(_ answers: Answers) {
+    func read(_ responses: Responses) {
         controller.read { result in
-            answers.list.append(Self.text(result.map { "brokers \($0.brokers.keys.sorted())" }))
+            responses.list.append(Self.text(result.map { "brokers \($0.brokers.keys.sorted())" }))
         }
     }
 

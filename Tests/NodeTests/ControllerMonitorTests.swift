@@ -8,7 +8,7 @@ import Testing
 @Suite("Whether a controller may be stopped")
 struct ControllerMonitorTests {
     /// - Parameter silences: how long ago each voter was caught up, in milliseconds; the leader is the first.
-    private func verdict(_ silences: [Int64], stopping controller: NodeID) -> HealthVerdict {
+    private func safety(_ silences: [Int64], stopping controller: NodeID) -> HealthStatus {
         var quorum = WireDescribeQuorumResponse()
         quorum.voters = silences.enumerated().map { index, silence in
             var voter = WireQuorumReplica()
@@ -22,14 +22,14 @@ struct ControllerMonitorTests {
     }
 
     @Test func aMajorityOfLiveVotersHasToRemain() {
-        #expect(verdict([0, 10, 10], stopping: 101) == .good)
-        #expect(verdict([0, 10, 10], stopping: 103) == .good)
-        #expect(verdict([0, 10, 60_000], stopping: 102) != .good)
-        #expect(verdict([0, 10, 60_000], stopping: 103) == .good)
-        #expect(verdict([0], stopping: 101) != .good)
+        #expect(safety([0, 10, 10], stopping: 101) == .healthy)
+        #expect(safety([0, 10, 10], stopping: 103) == .healthy)
+        #expect(safety([0, 10, 60_000], stopping: 102) != .healthy)
+        #expect(safety([0, 10, 60_000], stopping: 103) == .healthy)
+        #expect(safety([0], stopping: 101) != .healthy)
     }
 
-    @Test func whoHasNoVoteMayAlwaysStop() {
-        #expect(verdict([0, 60_000], stopping: 107) == .good)
+    @Test func anObserverMayAlwaysStop() {
+        #expect(safety([0, 60_000], stopping: 107) == .healthy)
     }
 }

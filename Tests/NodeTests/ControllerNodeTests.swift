@@ -21,9 +21,9 @@ import Testing
     private func describe(
         _ cluster: TestControllers, at id: NodeID
     ) async throws -> [WireClusterNode] {
-        let answer: WireDescribeClusterResponse = try await cluster.admin(
+        let response: WireDescribeClusterResponse = try await cluster.admin(
             "Admin/DescribeCluster", WireDescribeClusterRequest(), at: id)
-        return answer.nodes
+        return response.nodes
     }
 
     @Test func brokersRegisterAndTopicsAreCreatedAndDeleted() async throws {
@@ -55,19 +55,19 @@ import Testing
             var request = WireCreateTopicRequest()
             request.name = "t"
             request.validateOnly = true
-            let answer: WireCreateTopicResponse = try await cluster.admin(
+            let response: WireCreateTopicResponse = try await cluster.admin(
                 "Admin/CreateTopic", request, at: 101)
-            #expect(answer.partitions == 1)
+            #expect(response.partitions == 1)
             #expect(try await create("t", in: cluster, at: 101).topicID != "")
             await broker.die()
         }
     }
 
-    @Test func jsonIsAsGoodAsProtobuf() async throws {
+    @Test func jsonRequestsAreServed() async throws {
         try await TestControllers.run(1) { cluster in
             let broker = try await TestBroker(1, in: cluster)
             let body = ByteBuffer(string: #"{"name": "j", "partitions": 2}"#)
-            let answer = try await withCheckedThrowingContinuation { continuation in
+            let response = try await withCheckedThrowingContinuation { continuation in
                 do {
                     try cluster.client(101).unary(
                         "/millrace.v1.Admin/CreateTopic", [body], encoding: .json,
@@ -77,7 +77,7 @@ import Testing
                     continuation.resume(throwing: error)
                 }
             }
-            #expect(String(buffer: answer).contains(#""partitions":2"#))
+            #expect(String(buffer: response).contains(#""partitions":2"#))
             await broker.die()
         }
     }
@@ -98,7 +98,7 @@ import Testing
     }
 
     @Test(.timeLimit(.minutes(1)))
-    func processThatDiesBeforeItServedKeepsItsSuccessorOutNoLongerThanOneThatServed() async throws {
+    func brokerThatDiesWhileFencedCanRegisterAgainQuickly() async throws {
         try await TestControllers.run(1) { cluster in
             let dead = try await TestBroker(1, in: cluster, serves: false)
             let epoch = dead.epoch
@@ -168,7 +168,7 @@ import Testing
         }
     }
 
-    @Test func leaderAltersItsPartitionAndHearsWhatIsSoNow() async throws {
+    @Test func alterPartitionReturnsTheNewState() async throws {
         try await TestControllers.run(1) { cluster in
             let leader = try await TestBroker(1, in: cluster)
             let follower = try await TestBroker(2, in: cluster)
@@ -203,7 +203,7 @@ import Testing
         }
     }
 
-    @Test func loadIsToldByBrokersAndShownToOperators() async throws {
+    @Test func loadIsReportedAndDescribed() async throws {
         try await TestControllers.run(1) { cluster in
             let busy = try await TestBroker(1, in: cluster)
             let other = try await TestBroker(2, in: cluster)
@@ -214,19 +214,19 @@ import Testing
                 "Admin/CreateTopic", topic, at: 101)
             let id = try #require(TopicID(created.topicID))
             // The controller has no load data yet, so it asks for a full report.
-            #expect(try await busy.report(load: [], isComplete: false).wantsAll)
-            #expect(try await !busy.report(load: [(id, 0, 500), (id, 7, 1)]).wantsAll)
+            #expect(try await busy.report(load: [], isComplete: false).needsFullReport)
+            #expect(try await !busy.report(load: [(id, 0, 500), (id, 7, 1)]).needsFullReport)
 
             let load: WireDescribeLoadResponse = try await cluster.admin(
                 "Admin/DescribeLoad", WireDescribeLoadRequest.with { $0.partitions = 9 }, at: 101)
             #expect(load.brokers.map(\.id) == [1, 2] && load.brokers.map(\.replicas) == [2, 2])
             #expect(load.brokers.map(\.bytesIn) == [500, 0])
             #expect(load.brokers.map(\.bytes) == [5_000, 0])
-            #expect(load.brokers.map(\.hasHeardMs) == [true, false])
+            #expect(load.brokers.map(\.hasReportAgeMs) == [true, false])
             #expect(load.brokers[0].diskTotalBytes == 100 && load.brokers[0].diskFreeBytes == 40)
             #expect(load.partitions.map(\.topic) == ["t"] && load.partitions[0].leader == 1)
             // The exact status depends on how long the brokers have been registered.
-            #expect(!load.balancing.isEmpty)
+            #expect(!load.balancerStatus.isEmpty)
             await busy.die()
             await other.die()
         }
@@ -244,20 +244,20 @@ import Testing
                 "Admin/CreateTopic", topic, at: 101)
             let id = try #require(TopicID(created.topicID))
 
-            let answer = try await broken.report([(id, 0, .offline), (id, 1, .damaged)])
-            #expect(answer.replicas.map(\.error) == ["", "UNKNOWN_TOPIC_OR_PARTITION"])
-            #expect(answer.replicas.map(\.partition) == [0, 1])
+            let response = try await broken.report([(id, 0, .offline), (id, 1, .corrupt)])
+            #expect(response.replicas.map(\.error) == ["", "UNKNOWN_TOPIC_OR_PARTITION"])
+            #expect(response.replicas.map(\.partition) == [0, 1])
             let node = try #require(try await describe(cluster, at: 101).first { $0.id == 1 })
             #expect(!node.fenced && node.leaders == 0 && node.replicas == 1)
             #expect(node.offlineReplicas == 1)
-            let taker = try #require(try await describe(cluster, at: 101).last)
-            #expect(taker.leaders == 1 && taker.offlineReplicas == 0)
+            let newLeader = try #require(try await describe(cluster, at: 101).last)
+            #expect(newLeader.leaders == 1 && newLeader.offlineReplicas == 0)
 
             let unknown = try await broken.report([(id, 0, .UNRECOGNIZED(9))])
             #expect(unknown.replicas.map(\.error) == ["INVALID_REQUEST"])
             _ = try await broken.report([(id, 0, .online)])
-            let mended = try #require(try await describe(cluster, at: 101).first { $0.id == 1 })
-            #expect(mended.offlineReplicas == 0)
+            let recovered = try #require(try await describe(cluster, at: 101).first { $0.id == 1 })
+            #expect(recovered.offlineReplicas == 0)
             await broken.die()
             await other.die()
         }

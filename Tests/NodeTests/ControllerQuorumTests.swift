@@ -11,12 +11,12 @@ import Testing
     ) async throws -> String {
         var request = WireCreateTopicRequest()
         request.name = name
-        let answer: WireCreateTopicResponse = try await cluster.admin(
+        let response: WireCreateTopicResponse = try await cluster.admin(
             "Admin/CreateTopic", request, at: id)
-        return answer.topicID
+        return response.topicID
     }
 
-    @Test func standbyPassesAdminCallsOn() async throws {
+    @Test func standbyForwardsAdminCalls() async throws {
         try await TestControllers.run(3) { cluster in
             let active = try await cluster.active(asking: 101)
             for voter in cluster.voters {
@@ -69,7 +69,7 @@ import Testing
         }
     }
 
-    @Test("Q10") func everythingIsThereAfterAllControllersWereStopped() async throws {
+    @Test("Q10") func metadataSurvivesARestartOfAllControllers() async throws {
         try await TestControllers.run(3) { cluster in
             let broker = try await TestBroker(1, in: cluster)
             _ = try await create("t", in: cluster, at: 101)

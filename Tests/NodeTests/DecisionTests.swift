@@ -11,7 +11,7 @@ import Testing
 /// Atomicity of metadata changes, and fencing of stale broker epochs.
 @Suite struct DecisionTests {
     private let harness: ControllerHarness
-    private let answers = ControllerHarness.Answers()
+    private let responses = ControllerHarness.Responses()
 
     init() {
         var options = ControllerOptions(clusterID: "c")
@@ -39,18 +39,18 @@ import Testing
         #expect(leaders(of: 1) == 30)
         harness.controller.brokerGone(1, epoch: epoch)
         #expect(harness.log.uncommitted.count > 1)
-        harness.register(3, answers)
+        harness.register(3, responses)
         while harness.log.uncommitted.count > 1 {
-            #expect(answers.list == [])
+            #expect(responses.list == [])
             commitOne()
             // The invariants hold after each batch.
             for id in harness.controller.committed.partitions(on: 1) {
                 let state = try #require(harness.controller.committed.partition(id))
-                #expect(state.brokenRule == nil)
+                #expect(state.violatedInvariant == nil)
             }
         }
         commitOne()
-        #expect(answers.list.count == 1)
+        #expect(responses.list.count == 1)
         #expect(leaders(of: 1) == 0 && leaders(of: 2) == 30)
         #expect(harness.controller.committed.brokers[1]?.fenced == true)
     }
@@ -76,17 +76,17 @@ import Testing
         "R22: a batch with an undecodable record is not applied, and no response is based on it"
     )
     func partialBatchIsNeverVisible() {
-        harness.register(1, answers)
+        harness.register(1, responses)
         let topic = MetadataRecord.topic(id: TopicID(high: 1, low: 1), name: "t").encoded()
-        harness.log.confirmsAtOnce = false
-        harness.read(answers)
+        harness.log.confirmsImmediately = false
+        harness.read(responses)
         harness.controller.committed(
             FakeLog.batch(
                 at: harness.controller.committed.nextOffset, epoch: 1, records: [topic, [0xff]]))
         #expect(harness.controller.committed.topics.isEmpty)
-        #expect(answers.list == ["REQUEST_TIMED_OUT", "NOT_CONTROLLER"])
-        harness.read(answers)
-        #expect(answers.list.last == "NOT_CONTROLLER")
+        #expect(responses.list == ["REQUEST_TIMED_OUT", "NOT_CONTROLLER"])
+        harness.read(responses)
+        #expect(responses.list.last == "NOT_CONTROLLER")
     }
 
     @Test(
@@ -100,18 +100,18 @@ import Testing
         harness.controller.brokerGone(1, epoch: epoch)
         harness.controller.submit { state, _ throws(Failure) in
             try state.deleteTopic(named: "t")
-        } completion: { [answers] result in
-            answers.list.append(ControllerHarness.text(result.map { "\($0)" }))
+        } completion: { [responses] result in
+            responses.list.append(ControllerHarness.text(result.map { "\($0)" }))
         }
         harness.controller.stoppedLeading(epoch: 1)
-        #expect(answers.list == ["REQUEST_TIMED_OUT"])
+        #expect(responses.list == ["REQUEST_TIMED_OUT"])
         #expect(harness.controller.committed.topic(named: "t") != nil)
         #expect(harness.controller.committed.isActive(1))
         harness.lead(2)
         #expect(harness.controller.leadership?.state.image.topic(named: "t") != nil)
         #expect(harness.controller.leadership?.state.image.isActive(1) == true)
-        harness.read(answers)
-        #expect(answers.list.last == "brokers [1, 2]")
+        harness.read(responses)
+        #expect(responses.list.last == "brokers [1, 2]")
     }
 
     @Test("C1: requests with a stale broker epoch change nothing")
@@ -129,17 +129,17 @@ import Testing
         submit { state, _ throws(Failure) in
             try state.alterPartition(.init(broker: 1, epoch: stale, changes: [change]))
         }
-        #expect(answers.list.last == "STALE_BROKER_EPOCH")
+        #expect(responses.list.last == "STALE_BROKER_EPOCH")
         harness.controller.heartbeat(
             HeartbeatRequest(broker: 1, epoch: stale, appliedOffset: 0, wantsShutdown: true)
-        ) { [answers] result in
-            answers.list.append(ControllerHarness.text(result.map { _ in "accepted" }))
+        ) { [responses] result in
+            responses.list.append(ControllerHarness.text(result.map { _ in "accepted" }))
         }
-        #expect(answers.list.last == "STALE_BROKER_EPOCH")
+        #expect(responses.list.last == "STALE_BROKER_EPOCH")
         submit { state, _ throws(Failure) in
             try state.allocateProducerIDs(broker: 1, epoch: stale)
         }
-        #expect(answers.list.last == "STALE_BROKER_EPOCH")
+        #expect(responses.list.last == "STALE_BROKER_EPOCH")
         harness.controller.brokerGone(1, epoch: stale)
         #expect(harness.log.uncommitted.isEmpty)
         #expect(harness.controller.committed == before)
@@ -159,8 +159,8 @@ import Testing
         _ command: (inout ControllerState, MonotonicTime) throws(Failure) ->
             ControllerResult<Reply>
     ) {
-        harness.controller.submit(command) { [answers] result in
-            answers.list.append(ControllerHarness.text(result.map { _ in "done" }))
+        harness.controller.submit(command) { [responses] result in
+            responses.list.append(ControllerHarness.text(result.map { _ in "done" }))
         }
     }
 }

@@ -12,7 +12,7 @@ import Testing
         let now = Mutex(MonotonicTime.zero)
     }
 
-    @Test func aPoolThatStaysExhaustedIsAFindingUntilItHasRoom() throws {
+    @Test func anExhaustedPoolIsAFindingUntilMemoryIsReleased() throws {
         let clock = Clock()
         let memory = MemoryBudget(MemoryLimits(.defaults)) { clock.now.withLock { $0 } }
         let caller = Caller(

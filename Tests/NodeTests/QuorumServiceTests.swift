@@ -33,9 +33,9 @@ import Testing
         request.host = "127.0.0.1"
         let known = cluster.joining.first { $0.id == id }?.endpoint.port
         request.port = Int32(port ?? known ?? 1)
-        let answer: WireAddVoterResponse = try await cluster.admin(
+        let response: WireAddVoterResponse = try await cluster.admin(
             "Quorum/AddVoter", request, at: node, timeout: timeout)
-        return answer.voters.map(\.id)
+        return response.voters.map(\.id)
     }
 
     private func remove(
@@ -44,13 +44,13 @@ import Testing
         var request = WireRemoveVoterRequest()
         request.id = id.rawValue
         request.directoryID = directory
-        let answer: WireRemoveVoterResponse = try await cluster.admin(
+        let response: WireRemoveVoterResponse = try await cluster.admin(
             "Quorum/RemoveVoter", request, at: 101)
-        return answer.voters.map(\.id)
+        return response.voters.map(\.id)
     }
 
     @Test("R15: a new controller is promoted to voter and demoted to observer")
-    func votersComeAndGo() async throws {
+    func addAndRemoveVoter() async throws {
         try await TestControllers.run(1, joining: 1) { cluster in
             try await cluster.start(102)
             #expect(try await add(cluster, 102) == [101, 102])
@@ -101,10 +101,10 @@ import Testing
     private func transfer(
         _ cluster: TestControllers, to id: Int32?, at node: NodeID
     ) async throws -> NodeID {
-        let answer: WireTransferLeadershipResponse = try await cluster.admin(
+        let response: WireTransferLeadershipResponse = try await cluster.admin(
             "Quorum/TransferLeadership",
             WireTransferLeadershipRequest.with { if let id { $0.to = id } }, at: node)
-        return NodeID(answer.leaderID)
+        return NodeID(response.leaderID)
     }
 
     /// Retries until an attempt succeeds, since on a busy machine the leader may change at any moment.

@@ -20,19 +20,20 @@ struct RaftServiceTests {
 
     /// Responds to every request with the same result, and returns the requests received.
     private func withServer(
-        answering answer: Result<PeerResponse, Failure>,
+        responding result: Result<PeerResponse, Failure>,
         _ body: (_ server: Endpoint, _ loop: any EventLoop) async throws -> Void
     ) async throws -> [PeerRequest] {
         let group = MultiThreadedEventLoopGroup.singleton
-        let asked = Mutex<[PeerRequest]>([])
+        let received = Mutex<[PeerRequest]>([])
         var router = Router()
-        RaftService { request, clusterID, answered in
+        RaftService { request, clusterID, completion in
             #expect(clusterID == Self.clusterID)
-            asked.withLock { $0.append(request) }
-            answered(answer)
+            received.withLock { $0.append(request) }
+            completion(result)
         }.register(in: &router)
         let server = try await Listener.start(
-            host: "127.0.0.1", port: 0, doors: [RPCDoor(router, logger: Self.quiet)], group: group,
+            host: "127.0.0.1", port: 0, handlers: [RPCHandler(router, logger: Self.quiet)],
+            group: group,
             logger: Self.quiet)
         do {
             try await body(Endpoint(host: "127.0.0.1", port: server.port), group.next())
@@ -41,10 +42,10 @@ struct RaftServiceTests {
             throw error
         }
         await server.stop(grace: .zero)
-        return asked.withLock { $0 }
+        return received.withLock { $0 }
     }
 
-    private func ask(
+    private func send(
         _ request: PeerRequest, at server: Endpoint, on loop: any EventLoop
     ) async -> Result<PeerResponse, Failure> {
         await withCheckedContinuation { continuation in
@@ -65,19 +66,19 @@ struct RaftServiceTests {
     private static let batches = ByteBuffer(string: "batches")
 
     /// Every kind of request, with a response.
-    private static let conversations: [(PeerRequest, PeerResponse)] = [
+    private static let exchanges: [(PeerRequest, PeerResponse)] = [
         (
             PeerRequest(
                 .raft(
                     .vote(
                         VoteRequest(
                             candidate: replica, epoch: 5, lastEpoch: 4, endOffset: 30,
-                            isPreVote: true, voter: ReplicaKey(id: 2), hasPast: false)))),
+                            isPreVote: true, voter: ReplicaKey(id: 2), isStateIntact: false)))),
             PeerResponse(
                 .raft(
                     .vote(
                         VoteResponse(
-                            epoch: 6, leader: 3, isGranted: true, hasPast: true,
+                            epoch: 6, leader: 3, isGranted: true, isStateIntact: true,
                             logEnd: EpochEnd(epoch: 4, endOffset: 31)))),
                 leaderEndpoint: leader)
         ),
@@ -134,15 +135,15 @@ struct RaftServiceTests {
         ),
     ]
 
-    @Test(arguments: conversations)
-    func requestAndAnswerArriveAsTheyWereSent(
+    @Test(arguments: exchanges)
+    func requestAndResponseRoundTrip(
         request: PeerRequest, response: PeerResponse
     ) async throws {
-        let asked = try await withServer(answering: .success(response)) { server, loop in
-            let answer = try await ask(request, at: server, on: loop).get()
-            #expect(answer == response)
+        let received = try await withServer(responding: .success(response)) { server, loop in
+            let result = try await send(request, at: server, on: loop).get()
+            #expect(result == response)
         }
-        #expect(asked == [request])
+        #expect(received == [request])
     }
 
     @Test(arguments: [
@@ -153,23 +154,23 @@ struct RaftServiceTests {
     func everyOutcomeOfAFetchArrives(outcome: FetchResponse.Outcome) async throws {
         let response = PeerResponse(
             .raft(.fetch(FetchResponse(epoch: 5, leader: nil, outcome: outcome))))
-        _ = try await withServer(answering: .success(response)) { server, loop in
-            let answer = await ask(Self.conversations[3].0, at: server, on: loop)
-            #expect(answer == .success(response))
+        _ = try await withServer(responding: .success(response)) { server, loop in
+            let result = await send(Self.exchanges[3].0, at: server, on: loop)
+            #expect(result == .success(response))
         }
     }
 
     @Test func aRefusalArrivesWithItsReason() async throws {
         let failure = Failure(.inconsistentClusterID, "this is another cluster")
-        _ = try await withServer(answering: .failure(failure)) { server, loop in
-            let answer = await ask(Self.conversations[0].0, at: server, on: loop)
-            #expect(throws: failure) { try answer.get() }
+        _ = try await withServer(responding: .failure(failure)) { server, loop in
+            let result = await send(Self.exchanges[0].0, at: server, on: loop)
+            #expect(throws: failure) { try result.get() }
         }
     }
 
-    @Test func bytesThatAreNoRequestAreRefused() async throws {
-        let response = Self.conversations[0].1
-        let asked = try await withServer(answering: .success(response)) { server, loop in
+    @Test func malformedRequestsAreRejected() async throws {
+        let response = Self.exchanges[0].1
+        let received = try await withServer(responding: .success(response)) { server, loop in
             let client = RPCClient(
                 host: server.host, port: server.port, eventLoop: loop, logger: Self.quiet)
             for path in [
@@ -186,6 +187,6 @@ struct RaftServiceTests {
             }
             client.close()
         }
-        #expect(asked == [])
+        #expect(received == [])
     }
 }

@@ -144,10 +144,10 @@ final class TestControllers: Sendable {
     /// Waits for an active controller and returns it; asks `id`, or the first running controller.
     func active(asking id: NodeID? = nil) async throws -> NodeID {
         let running = nodes.withLock { nodes in nodes.keys.min() }
-        let answer: WireDescribeClusterResponse = try await admin(
+        let response: WireDescribeClusterResponse = try await admin(
             "Admin/DescribeCluster", WireDescribeClusterRequest(),
             at: try #require(id ?? running))
-        return NodeID(answer.activeController)
+        return NodeID(response.activeController)
     }
 
     private static func freePorts(_ count: Int) async throws -> [Int] {
@@ -175,7 +175,7 @@ final class TestBroker: Sendable {
     init(_ id: NodeID, in cluster: TestControllers, serves: Bool = true) async throws {
         self.id = id
         server = try await Listener.start(
-            host: "127.0.0.1", port: 0, doors: [RPCDoor(Router(), logger: logger)],
+            host: "127.0.0.1", port: 0, handlers: [RPCHandler(Router(), logger: logger)],
             group: MultiThreadedEventLoopGroup.singleton, logger: logger)
         var request = WireRegisterBrokerRequest()
         request.clusterID = TestControllers.clusterID
@@ -202,10 +202,10 @@ final class TestBroker: Sendable {
     ) async throws -> BrokerEpoch {
         while true {
             do {
-                let answer: WireRegisterBrokerResponse = try await client.call(
+                let response: WireRegisterBrokerResponse = try await client.call(
                     "/millrace.internal.v1.Controller/RegisterBroker", request,
                     timeout: .seconds(10))
-                return BrokerEpoch(answer.brokerEpoch)
+                return BrokerEpoch(response.brokerEpoch)
             } catch {
                 guard error.code == .brokerNotAvailable else { throw error }
                 try await Task.sleep(for: .milliseconds(10))
@@ -260,7 +260,7 @@ final class TestBroker: Sendable {
         var request = WireReportLoadRequest()
         request.brokerID = id.rawValue
         request.brokerEpoch = epoch.rawValue
-        request.isComplete = isComplete
+        request.isFullReport = isComplete
         var disk = WireReportLoadRequest.Disk()
         disk.totalBytes = 100
         disk.freeBytes = 40

@@ -52,7 +52,7 @@ import Testing
         }
     }
 
-    @Test func aFencingIsOneChangeWithAllThatFollowsFromIt() throws {
+    @Test func fencingAndItsElectionsAreOneChange() throws {
         var history = try History()
         history.add(
             (0..<3).map {
@@ -65,15 +65,15 @@ import Testing
             history.changes() == [
                 ClusterChange(
                     offset: 4, timestamp: 120_000, kind: .broker,
-                    sentence: "Broker 1 was fenced; 3 partitions of t got new leaders", topic: "t",
-                    node: 1, isTrouble: true),
+                    message: "Broker 1 was fenced; 3 partitions of t got new leaders", topic: "t",
+                    node: 1, isProblem: true),
                 ClusterChange(
                     offset: 0, timestamp: 60_000, kind: .topic,
-                    sentence: "Topic t was created with 3 partitions", topic: "t"),
+                    message: "Topic t was created with 3 partitions", topic: "t"),
             ])
     }
 
-    @Test func likeChangesInARowAreOne() throws {
+    @Test func consecutiveSimilarChangesAreMerged() throws {
         var history = try History()
         for number in 0..<2_000 {
             history.add([.topic(id: .random(), name: "n\(number)")], after: number == 0 ? 9_000 : 1)
@@ -85,7 +85,7 @@ import Testing
             }
         }
         #expect(
-            history.changes().map(\.sentence) == [
+            history.changes().map(\.message) == [
                 "2 partitions of t have all replicas in sync again",
                 "2 partitions of t are not in sync on broker 2",
                 "2000 topics (n1997, n1998, n1999 ...) were created with 0 partitions",
@@ -93,15 +93,15 @@ import Testing
             ])
     }
 
-    @Test func aTopicThatIsGoneIsToldByItsName() throws {
+    @Test func aDeletedTopicIsShownByName() throws {
         var history = try History()
         let old = TopicID.random()
         history.add([.removeTopic(old)])
         #expect(
-            history.changes(deletedNames: [old: "old"]).first?.sentence == "Topic old was deleted")
+            history.changes(deletedNames: [old: "old"]).first?.message == "Topic old was deleted")
     }
 
-    @Test func electionsDisksConfigsAndAccessAreToldAndSecretsAreNot() throws {
+    @Test func electionsDisksConfigsAndAccessAreShownWithoutSecrets() throws {
         var history = try History()
         history.add(contents: [
             .control(type: "leaderChange", json: #"{"leader":101,"voters":[101]}"#),
@@ -119,7 +119,7 @@ import Testing
         ]
         for record in records { history.add([record]) }
         #expect(
-            history.changes().dropLast().map { "\($0.kind): \($0.sentence)" } == [
+            history.changes().dropLast().map { "\($0.kind): \($0.message)" } == [
                 "access: User alice has the roles: readers",
                 "config: Config key.password of the cluster was changed",
                 "broker: Broker 2 was cordoned",

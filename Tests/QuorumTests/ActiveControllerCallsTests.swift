@@ -87,7 +87,7 @@ struct ActiveControllerCallsTests {
         #expect(controllers.state.withLock { $0.asked } == [Self.first, Self.second])
     }
 
-    @Test func aCallThatMayHaveHadItsEffectIsNotRepeated() async throws {
+    @Test func aPossiblyProcessedRequestIsNotRetried() async throws {
         let controllers = Controllers()
         let failure = Failure(status: .unavailable, "the connection broke")
         controllers.state.withLock { state in

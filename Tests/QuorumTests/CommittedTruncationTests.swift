@@ -10,10 +10,10 @@ import Testing
 @Suite(.serialized) struct CommittedTruncationTests {
     /// One node has a record that the others lack, as if they had lost it.
     @Test(arguments: [true, false])
-    func aNodeDoesNotGiveUpWhatItKnowsToBeCommitted(isNoted: Bool) async throws {
+    func aNodeNeverTruncatesCommittedRecords(isCheckpointed: Bool) async throws {
         let cluster = try await QuorumCluster(voterCount: 3)
         do {
-            try await truncate(cluster, isNoted: isNoted)
+            try await truncate(cluster, isCheckpointed: isCheckpointed)
         } catch {
             await cluster.remove()
             throw error
@@ -21,7 +21,7 @@ import Testing
         await cluster.remove()
     }
 
-    @Test func aStopInOrderNotesWhatIsCommitted() async throws {
+    @Test func aCleanShutdownCheckpointsTheHighWatermark() async throws {
         let cluster = try await QuorumCluster(voterCount: 1)
         let member = try await cluster.start(1)
         _ = try await cluster.leader(of: [member]).propose(["one", "two"])
@@ -35,16 +35,16 @@ import Testing
         await cluster.remove()
     }
 
-    private func truncate(_ cluster: QuorumCluster, isNoted: Bool) async throws {
+    private func truncate(_ cluster: QuorumCluster, isCheckpointed: Bool) async throws {
         var members = try await start([1, 2, 3], in: cluster)
         _ = try await cluster.leader(of: members).propose(["common"])
         try await has(["common"], members)
         for member in members { await member.stop() }
-        let end = try appendAlone(at: cluster.path(3), isNoted: isNoted)
+        let end = try appendAlone(at: cluster.path(3), isCheckpointed: isCheckpointed)
         members = try await start([1, 2], in: cluster)
         _ = try await cluster.leader(of: members).propose(["new"])
         let third = try await cluster.start(3)
-        if isNoted {
+        if isCheckpointed {
             let error = try await eventually("the node fails") {
                 third.failure.error.withLock { $0 }
             }
@@ -72,7 +72,7 @@ import Testing
     }
 
     /// Appends a record in the log's last epoch, optionally checkpointed as committed; returns the log end.
-    private func appendAlone(at path: String, isNoted: Bool) throws -> Offset {
+    private func appendAlone(at path: String, isCheckpointed: Bool) throws -> Offset {
         let directory = try LogDirectory.open(path)
         let (log, _) = try directory.openLog(LogDirectory.metadataFolder)
         var builder = RecordBatchBuilder()
@@ -81,7 +81,7 @@ import Testing
         let headers = try RecordBatches.validateForAppend(batch, maxBatchBytes: 1_000)
         try log.appendAsLeader(batch, headers: headers, leaderEpoch: log.latestEpoch)
         try log.flush()
-        if isNoted {
+        if isCheckpointed {
             let checkpoint = try #require(log.checkpoint(highWatermark: log.logEndOffset))
             try directory.checkpoint([LogDirectory.metadataFolder: checkpoint])
         }

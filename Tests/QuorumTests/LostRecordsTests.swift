@@ -73,7 +73,7 @@ import Testing
         for member in members { await member.stop() }
     }
 
-    @Test func aLogThatLostItsEndElectsNobodyWhoLacksIt() async throws {
+    @Test func aVoterThatLostItsTailRejectsShorterLogs() async throws {
         try await withCluster { cluster in
             let (full, behind, epoch) = try await leaveOneBehind(cluster)
             let directory = try LogDirectory.open(cluster.path(full[0]))
@@ -109,7 +109,8 @@ import Testing
             let (full, _, _) = try await leaveOneBehind(cluster)
             try FileManager.default.removeItem(atPath: "\(cluster.path(full[0]))/quorum-state")
             let whole = try await cluster.start(full[1])
-            try ControllerDisk.waive(in: cluster.path(full[0]), clusterID: cluster.clusterID)
+            try ControllerDisk.enableUnsafeRecovery(
+                in: cluster.path(full[0]), clusterID: cluster.clusterID)
             let accepted = try await cluster.start(full[0])
             try await has(["old", "new", "newer"], [whole, accepted])
             for member in [whole, accepted] { await member.stop() }

@@ -28,7 +28,7 @@ struct LostStateTests {
         let request = VoteRequest(
             candidate: Self.key(2), epoch: max(raft.election.epoch, lastEpoch),
             lastEpoch: lastEpoch,
-            endOffset: 1_000_000, isPreVote: true, voter: Self.key(1), hasPast: hasPast)
+            endOffset: 1_000_000, isPreVote: true, voter: Self.key(1), isStateIntact: hasPast)
         let now = MonotonicTime.zero + .seconds(seconds)
         var effects = raft.step(
             .request(.vote(request), token: RequestToken(rawValue: 1)), now: now)
@@ -36,14 +36,14 @@ struct LostStateTests {
             effects += raft.step(.electionStatePersisted(write: write), now: now)
         }
         return effects.contains { effect in
-            if case .answer(_, .vote(let response)) = effect { response.isGranted } else { false }
+            if case .respond(_, .vote(let response)) = effect { response.isGranted } else { false }
         }
     }
 
     /// Returns the advice after 20 seconds without a leader.
     private func advice(_ raft: RaftNode) throws -> String {
-        var notice = StandstillNotice()
-        _ = notice.isDue(hearsLeader: true, now: .zero)
+        var notice = ElectionStallMonitor()
+        _ = notice.isDue(hasLeaderContact: true, now: .zero)
         return try #require(notice.reason(raft, now: .zero + .seconds(20)))
     }
 
@@ -61,7 +61,7 @@ struct LostStateTests {
         #expect(text.contains("do not respond: 2, 3") && !text.contains("accept-quorum"))
     }
 
-    @Test("R28") func aRunningVoterThatReportsNoPastIsEvidence() throws {
+    @Test("R28") func aRunningVoterThatReportsLostStateIsEvidence() throws {
         var raft = voter(epoch: 1)
         _ = preVote(&raft, hasPast: false, at: 19)
         #expect(try advice(raft).contains("accept-quorum"))

@@ -17,7 +17,7 @@ struct MetadataLogTests {
 
     private func open(
         _ path: String, _ disk: FaultyDisk
-    ) throws -> (found: MetadataLog.Found, directory: LogDirectory) {
+    ) throws -> (found: MetadataLog.Loaded, directory: LogDirectory) {
         let directory = try LogDirectory.open(path, fileSystem: disk)
         do {
             let found = try MetadataLog.open(
@@ -30,7 +30,7 @@ struct MetadataLogTests {
     }
 
     /// Writes `count` records in several segments.
-    private func fill(_ found: MetadataLog.Found, count: Int64, epoch: LeaderEpoch) throws {
+    private func fill(_ found: MetadataLog.Loaded, count: Int64, epoch: LeaderEpoch) throws {
         for offset in 0..<count {
             try found.log.append(
                 QuorumBatches.data([Array("record \(offset)".utf8)]), epoch: epoch,

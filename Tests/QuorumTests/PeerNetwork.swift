@@ -55,7 +55,7 @@ final class PeerNetwork: Sendable {
 ///
 /// `@unchecked Sendable`: all state is touched on `eventLoop` only.
 final class NetworkPeers: QuorumPeers, @unchecked Sendable {
-    private struct Question {
+    private struct InFlightRequest {
         let listener: Int
         let timeout: Scheduled<Void>
         let completion: @Sendable (Result<PeerResponse, Failure>) -> Void
@@ -66,7 +66,7 @@ final class NetworkPeers: QuorumPeers, @unchecked Sendable {
     fileprivate let eventLoop: any EventLoop
     /// The listener to which each connection leads.
     private var connections: [NodeID: Int] = [:]
-    private var questions: [Int: Question] = [:]
+    private var questions: [Int: InFlightRequest] = [:]
     private var lastQuestion = 0
     var onDisconnect: ((NodeID) -> Void)?
 
@@ -94,7 +94,7 @@ final class NetworkPeers: QuorumPeers, @unchecked Sendable {
         let timeout = eventLoop.scheduleTask(in: .nanoseconds(timeout.nanoseconds)) {
             self.end(number, .failure(Failure(status: .deadlineExceeded, "timed out")))
         }
-        questions[number] = Question(
+        questions[number] = InFlightRequest(
             listener: listener, timeout: timeout, completion: completion)
         node.eventLoop.execute { [clusterID] in
             node.receive(request, clusterID: clusterID) { result in

@@ -10,7 +10,7 @@ import Storage
 import Synchronization
 
 /// A thread-safe listener that records its callbacks; its state is the list of all records.
-final class Witness: QuorumListener, Sendable {
+final class RecordingListener: QuorumListener, Sendable {
     struct Account {
         var records: [String] = []
         var nextOffset: Offset = 0
@@ -100,7 +100,7 @@ final class Witness: QuorumListener, Sendable {
 final class Member: Sendable {
     let id: NodeID
     let node: QuorumNode
-    let witness: Witness
+    let witness: RecordingListener
     let server: PeerNetwork.Listener?
     let failure: Failure
 
@@ -109,7 +109,7 @@ final class Member: Sendable {
     }
 
     init(
-        id: NodeID, node: QuorumNode, witness: Witness, server: PeerNetwork.Listener?,
+        id: NodeID, node: QuorumNode, witness: RecordingListener, server: PeerNetwork.Listener?,
         failure: Failure
     ) {
         self.id = id
@@ -247,7 +247,7 @@ final class QuorumCluster: Sendable {
 
     func start(
         _ id: NodeID, clusterID: String? = nil, fileSystem: any FileSystem = .local,
-        listener: Endpoint? = nil, witness: Witness = Witness(),
+        listener: Endpoint? = nil, witness: RecordingListener = RecordingListener(),
         change: (inout QuorumOptions) -> Void = { _ in }
     ) async throws -> Member {
         let isController = id < 100

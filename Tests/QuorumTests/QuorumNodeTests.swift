@@ -56,7 +56,7 @@ import Testing
         }
     }
 
-    @Test func anotherLeaderTakesOverAndTheOldOneComesBack() async throws {
+    @Test func anotherLeaderTakesOverAndTheOldOneRejoins() async throws {
         try await withCluster { cluster in
             var members: [Member] = []
             for id in [1, 2, 3, 101] as [NodeID] { members.append(try await cluster.start(id)) }
@@ -80,7 +80,7 @@ import Testing
         }
     }
 
-    @Test func leaderThatNobodyReachesIsReplacedAndFollows() async throws {
+    @Test func unreachableLeaderIsReplacedAndFollows() async throws {
         try await withCluster { cluster in
             var members: [Member] = []
             for id in [1, 2, 3, 101] as [NodeID] { members.append(try await cluster.start(id)) }
@@ -154,7 +154,7 @@ import Testing
     // MARK: The disk
 
     /// A single voter can only have voted for itself.
-    @Test func damagedStateFileOfALoneVoterIsSetAside() async throws {
+    @Test func corruptStateFileOfASingleVoterIsQuarantined() async throws {
         try await withCluster(1) { cluster in
             let member = try await cluster.start(1)
             _ = try await cluster.leader(of: [member])
@@ -285,7 +285,7 @@ import Testing
         }
     }
 
-    @Test func failedSyncWhileComingBackIsNotTriedAgain() async throws {
+    @Test func failedSyncWhileRejoiningIsNotRetried() async throws {
         try await withCluster { cluster in
             let disks = (0..<3).map { _ in FaultyDisk() }
             var members: [Member] = []
@@ -319,7 +319,7 @@ import Testing
             let disk = FaultyDisk()
             members = [try await cluster.start(1, fileSystem: disk)]
             // The node learns the high watermark, and reads the batch, only once another voter is up.
-            disk.damagesReads = true
+            disk.corruptsReads = true
             for id in [2, 3] as [NodeID] { members.append(try await cluster.start(id)) }
             let first = members[0]
             try await eventually("the corruption is found") {
@@ -328,7 +328,7 @@ import Testing
                 }
             }
             #expect(members[0].witness.account.records == [])
-            disk.damagesReads = false
+            disk.corruptsReads = false
             try await has(["kept"], members)
             for member in members { await member.stop() }
         }
@@ -372,7 +372,7 @@ import Testing
 
     // MARK: Bad input
 
-    @Test func requestsThatMakeNoSenseAreRefused() async throws {
+    @Test func malformedRequestsAreRejected() async throws {
         try await withCluster(1) { cluster in
             let member = try await cluster.start(1)
             _ = try await cluster.leader(of: [member])

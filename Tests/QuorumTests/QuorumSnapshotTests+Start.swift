@@ -13,7 +13,7 @@ import Testing
 extension QuorumSnapshotTests {
     @Test func controllerWhoseLogIsGoneIsRefused() async throws {
         try await withCluster(1) { cluster in
-            _ = try await cutLog(cluster)
+            _ = try await trimmedLog(cluster)
             let path = cluster.path(1)
             for name in try FileManager.default.contentsOfDirectory(atPath: path)
             where name != "quorum-state" {
@@ -29,7 +29,7 @@ extension QuorumSnapshotTests {
     }
 
     /// Creates a directory with snapshots and a log whose prefix was deleted; returns their records.
-    private func cutLog(_ cluster: QuorumCluster) async throws -> [String] {
+    private func trimmedLog(_ cluster: QuorumCluster) async throws -> [String] {
         let member = try await cluster.start(1, change: Self.often)
         var records: [String] = []
         try await fill(
@@ -61,14 +61,14 @@ extension QuorumSnapshotTests {
                 == before.filter { $0.hasSuffix("checkpoint") })
     }
 
-    @Test func damagedSnapshotIsRefusedAndKept() async throws {
+    @Test func corruptSnapshotIsRejectedAndKept() async throws {
         try await withCluster(1) { cluster in
-            _ = try await cutLog(cluster)
+            _ = try await trimmedLog(cluster)
             let newest = try #require(try snapshots(cluster, 1).max())
             let path = "\(cluster.logPath(1))/\(SnapshotFile.name(of: newest))"
             let whole = try Data(contentsOf: URL(filePath: path))
-            func isDamaged(_ error: QuorumError) -> Bool {
-                if case .damagedSnapshot = error { true } else { false }
+            func isCorrupt(_ error: QuorumError) -> Bool {
+                if case .corruptSnapshot = error { true } else { false }
             }
             for damage in ["header", "middle", "footer", "empty"] {
                 var data = whole
@@ -79,7 +79,7 @@ extension QuorumSnapshotTests {
                 default: data = Data()
                 }
                 try data.write(to: URL(filePath: path))
-                try await isRefused(cluster, isDamaged)
+                try await isRefused(cluster, isCorrupt)
                 #expect(try Data(contentsOf: URL(filePath: path)) == data)
             }
             try whole.write(to: URL(filePath: path))
@@ -91,7 +91,7 @@ extension QuorumSnapshotTests {
 
     @Test func logWithoutTheSnapshotBelowItIsRefused() async throws {
         try await withCluster(1) { cluster in
-            _ = try await cutLog(cluster)
+            _ = try await trimmedLog(cluster)
             for id in try snapshots(cluster, 1) {
                 try FileManager.default.removeItem(
                     atPath: "\(cluster.logPath(1))/\(SnapshotFile.name(of: id))")
@@ -135,7 +135,7 @@ extension QuorumSnapshotTests {
         }
     }
 
-    @Test func observerReplacesADamagedCopy() async throws {
+    @Test func observerReplacesACorruptCopy() async throws {
         try await withCluster { cluster in
             var members = try await startAll(cluster, [1, 2, 3, 101])
             var records: [String] = []

@@ -74,7 +74,7 @@ import Testing
         return members
     }
 
-    @Test func logIsCutAfterSnapshotsAndARestartNeedsOnlyWhatIsLeft() async throws {
+    @Test func logPrefixIsDeletedAfterSnapshotsAndNotNeededForARestart() async throws {
         try await withCluster { cluster in
             var members = try await startAll(cluster, [1, 2, 3, 101])
             var records: [String] = []
@@ -229,7 +229,7 @@ import Testing
             // This record is in no snapshot yet, and is delivered before the next snapshot arrives.
             _ = try await leader.propose(["between"])
             records.append("between")
-            let witness = Witness()
+            let witness = RecordingListener()
             let gate = DispatchSemaphore(value: 0)
             witness.loadGate = gate
             defer { for _ in 1...10 { gate.signal() } }
@@ -260,7 +260,7 @@ import Testing
     }
 
     @Test(arguments: ["log-start-offset-checkpoint", "recovery-point-offset-checkpoint"])
-    func aSlowDiskHoldsUpNobodyWhileTheLogIsCut(file: String) async throws {
+    func aSlowDiskDoesNotBlockWhileTheLogStartAdvances(file: String) async throws {
         try await withCluster(1) { cluster in
             let disk = FaultyDisk()
             let member = try await cluster.start(1, fileSystem: disk, change: Self.often)
@@ -316,7 +316,7 @@ import Testing
         }
     }
 
-    @Test func fullDiskWhileTheLogsStartIsNotedIsNotForGood() async throws {
+    @Test func fullDiskDuringALogStartCheckpointIsRecoverable() async throws {
         try await withCluster(1) { cluster in
             let disk = FaultyDisk()
             disk.fail {
@@ -347,7 +347,7 @@ import Testing
         }
     }
 
-    @Test func observerThatLosesItsLogWhileItRunsGoesOn() async throws {
+    @Test func observerThatLosesItsLogWhileItRunsRecovers() async throws {
         try await withCluster(1) { cluster in
             let member = try await cluster.start(1, change: Self.often)
             let leader = try await cluster.leader(of: [member])

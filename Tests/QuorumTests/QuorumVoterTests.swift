@@ -80,7 +80,7 @@ import Testing
         }
     }
 
-    @Test func changesThatMakeNoSenseAreRefusedByName() async throws {
+    @Test func invalidChangesAreRejectedWithSpecificErrors() async throws {
         try await withCluster { cluster in
             var members: [Member] = []
             for id in [1, 2, 3] as [NodeID] { members.append(try await cluster.start(id)) }
@@ -271,7 +271,7 @@ import Testing
         }
     }
 
-    @Test func voterThatListensElsewhereIsFoundAgain() async throws {
+    @Test func voterWithANewAddressIsFoundAgain() async throws {
         try await withCluster { cluster in
             var members: [Member] = []
             for id in [1, 2, 3] as [NodeID] { members.append(try await cluster.start(id)) }
@@ -324,7 +324,7 @@ import Testing
 
     // MARK: Reading
 
-    @Test func readIsAnsweredByTheLeaderOnly() async throws {
+    @Test func readIsServedByTheLeaderOnly() async throws {
         try await withCluster { cluster in
             var members: [Member] = []
             for id in [1, 2, 3] as [NodeID] { members.append(try await cluster.start(id)) }
@@ -339,7 +339,7 @@ import Testing
         }
     }
 
-    @Test func deposedLeaderDoesNotAnswerReads() async throws {
+    @Test func deposedLeaderDoesNotServeReads() async throws {
         try await withCluster { cluster in
             var members: [Member] = []
             for id in [1, 2, 3] as [NodeID] { members.append(try await cluster.start(id)) }
@@ -358,7 +358,7 @@ import Testing
         }
     }
 
-    @Test func lonelyLeaderOfThreeDoesNotAnswerReads() async throws {
+    @Test func leaderWithoutAMajorityDoesNotServeReads() async throws {
         try await withCluster { cluster in
             var members: [Member] = []
             for id in [1, 2, 3] as [NodeID] { members.append(try await cluster.start(id)) }

@@ -16,7 +16,7 @@ import Testing
         endOffset: 40, epoch: 3,
         batch: ObservedCommit.Batch(baseOffset: 38, epochBefore: 2, checksum: 7))
 
-    private func answer(_ outcome: FetchResponse.Outcome) -> FetchResponse {
+    private func fetchResponse(_ outcome: FetchResponse.Outcome) -> FetchResponse {
         FetchResponse(epoch: 4, leader: 1, outcome: outcome)
     }
 
@@ -32,12 +32,12 @@ import Testing
     }
 
     @Test func aLeaderIsKnownByTheLastCommittedBatch() throws {
-        let records = answer(.records([], highWatermark: 50, logStartOffset: 0))
+        let records = fetchResponse(.records([], highWatermark: 50, logStartOffset: 0))
         #expect(committed.compare(with: records, first: try header(38)) == .same)
         for other in [
             try header(38, crc: 8), try header(38, epoch: 4), try header(38, count: 3), nil,
         ] {
-            guard case .other = committed.compare(with: records, first: other) else {
+            guard case .different = committed.compare(with: records, first: other) else {
                 Issue.record("\(String(describing: other)) is taken for the same batch")
                 continue
             }
@@ -45,22 +45,22 @@ import Testing
     }
 
     @Test func aLeaderThatLacksCommittedRecordsIsAnother() {
-        let diverging = answer(.diverging(EpochEnd(epoch: 2, endOffset: 30)))
-        guard case .other = committed.compare(with: diverging, first: nil) else {
+        let diverging = fetchResponse(.diverging(EpochEnd(epoch: 2, endOffset: 30)))
+        guard case .different = committed.compare(with: diverging, first: nil) else {
             Issue.record("a log that ends before is taken for the same")
             return
         }
-        let older = answer(.snapshot(SnapshotID(endOffset: 39, epoch: 3)))
-        guard case .other = committed.compare(with: older, first: nil) else {
+        let older = fetchResponse(.snapshot(SnapshotID(endOffset: 39, epoch: 3)))
+        guard case .different = committed.compare(with: older, first: nil) else {
             Issue.record("a snapshot that ends before is taken for the same")
             return
         }
-        let newer = answer(.snapshot(SnapshotID(endOffset: 40, epoch: 3)))
+        let newer = fetchResponse(.snapshot(SnapshotID(endOffset: 40, epoch: 3)))
         #expect(committed.compare(with: newer, first: nil) == .same)
-        #expect(committed.compare(with: answer(.notLeader), first: nil) == .unknown)
+        #expect(committed.compare(with: fetchResponse(.notLeader), first: nil) == .unknown)
     }
 
-    @Test func whatIsCommittedIsReadBackUnlessItIsDamaged() throws {
+    @Test func commitCheckpointIsReadBackUnlessCorrupt() throws {
         let directory = FileManager.default.temporaryDirectory
             .appending(path: "millrace-commit-\(UUID().uuidString)").path
         let fileSystem: any FileSystem = .local
@@ -131,7 +131,7 @@ import Testing
 
     /// - Parameter count: how many records the new log gets; with many it is longer than the old one.
     @Test(arguments: [0, 9])
-    func aBrokerThatStartsRefusesAQuorumThatWasFormattedAnew(count: Int) async throws {
+    func aStartingBrokerRejectsAReformattedQuorum(count: Int) async throws {
         try await withCluster { cluster in
             var controller = try await cluster.start(1)
             var broker = try await cluster.start(101)
@@ -152,7 +152,7 @@ import Testing
             await broker.stop()
             #expect(try files(cluster.path(101)) == before)
 
-            let moved = try ObserverCopy.setAside(
+            let moved = try ObserverCopy.quarantine(
                 in: cluster.path(101), logDirectories: [], timestamp: 1)
             #expect(moved.count == 2)
             broker = try await cluster.start(101)

@@ -55,7 +55,7 @@ import Testing
         try Data(bytes).write(to: URL(filePath: path))
     }
 
-    @Test func nameTellsEndAndEpoch() {
+    @Test func nameEncodesEndOffsetAndEpoch() {
         #expect(SnapshotFile.name(of: id) == "00000000000000001234-0000000007.checkpoint")
         #expect(SnapshotFile.id(named: SnapshotFile.name(of: id)) == id)
         for name in [
@@ -69,7 +69,7 @@ import Testing
         }
     }
 
-    @Test func recordsAndVotersComeBack() throws {
+    @Test func recordsAndVotersRoundTrip() throws {
         try withFolder { folder in
             // More than fits into one batch, and one record that is larger than a batch should be.
             let large = String(repeating: "x", count: 600_000)
@@ -99,7 +99,7 @@ import Testing
         }
     }
 
-    @Test func snapshotCutAnywhereIsRefused() throws {
+    @Test func snapshotTruncatedAnywhereIsRejected() throws {
         try withFolder { folder in
             let path = try write(["one", "two", "three"], to: folder)
             let whole = try bytes(path)
@@ -133,7 +133,7 @@ import Testing
         }
     }
 
-    @Test func piecesInTheWrongPlaceAreRefused() throws {
+    @Test func misplacedBatchesAreRejected() throws {
         try withFolder { folder in
             let path = "\(folder)/\(SnapshotFile.name(of: id))"
             let header = ControlRecord.snapshotHeader(lastContainedTimestamp: 1)

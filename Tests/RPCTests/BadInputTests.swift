@@ -8,7 +8,7 @@ import Testing
 @testable import RPC
 
 @Suite struct BadInputTests {
-    @Test func foreignersOnThePortAreAnsweredWhileACallerIsServed() async throws {
+    @Test func otherProtocolsAreRejectedWhileACallerIsServed() async throws {
         try await Fixture.run(.echo) { fixture in
             let port = fixture.server.port
             #expect(await fixture.unary("/test/Echo", []) == .success(ByteBuffer()))
@@ -30,20 +30,20 @@ import Testing
         }
     }
 
-    @Test func aClientThatSaysNothingIsClosed() async throws {
+    @Test func aSilentClientTimesOut() async throws {
         var limits = PortLimits()
-        limits.recognitionTimeout = .milliseconds(20)
+        limits.detectionTimeout = .milliseconds(20)
         try await Fixture.run(.echo, port: limits) { fixture in
             _ = try await RawPeer.exchange(
                 [], port: fixture.server.port, group: fixture.group)
         }
     }
 
-    private func ask(
+    private func sendRaw(
         _ fields: KeyValuePairs<String, String>, path: String = "/test/Echo",
         method: String = "POST", body: [UInt8] = [], limits: RPCLimits = RPCLimits(),
         router: Router = .echo
-    ) async throws -> RawRequest.Answer {
+    ) async throws -> RawRequest.Response {
         try await Fixture.run(router, limits: limits) { fixture in
             try await RawRequest.send(
                 fields, path: path, method: method, body: body, port: fixture.server.port,
@@ -51,15 +51,15 @@ import Testing
         }
     }
 
-    @Test func gRPCAnswersAsGRPCDoes() async throws {
-        let answer = try await ask(
+    @Test func responsesFollowTheGRPCProtocol() async throws {
+        let response = try await sendRaw(
             ["content-type": "application/grpc", "te": "trailers"],
             body: [0, 0, 0, 0, 2, 65, 66])
-        #expect(answer.status == "200")
-        #expect(answer.headers["content-type"] == "application/grpc+proto")
-        #expect(answer.body.readableBytesView.elementsEqual([0, 0, 0, 0, 2, 65, 66]))
-        #expect(answer.grpcStatus == "0")
-        #expect(answer.end == .complete)
+        #expect(response.status == "200")
+        #expect(response.headers["content-type"] == "application/grpc+proto")
+        #expect(response.body.readableBytesView.elementsEqual([0, 0, 0, 0, 2, 65, 66]))
+        #expect(response.grpcStatus == "0")
+        #expect(response.end == .complete)
     }
 
     @Test func malformedFramesAreRefusedWithAReason() async throws {
@@ -74,10 +74,10 @@ import Testing
             ([0, 0xff, 0xff, 0xff, 0xff, 1], "8", "larger"),
         ]
         for (body, status, says) in bodies {
-            let answer = try await ask(["content-type": "application/grpc+proto"], body: body)
-            #expect(answer.status == "200")
-            #expect(answer.grpcStatus == status, "\(body)")
-            #expect(answer.grpcMessage?.contains(says) == true, "\(body)")
+            let response = try await sendRaw(["content-type": "application/grpc+proto"], body: body)
+            #expect(response.status == "200")
+            #expect(response.grpcStatus == status, "\(body)")
+            #expect(response.grpcMessage?.contains(says) == true, "\(body)")
         }
     }
 
@@ -106,37 +106,38 @@ import Testing
                 ),
             ]
         for (fields, path, method, status, says) in cases {
-            let answer = try await ask(fields, path: path, method: method, router: router)
-            #expect(answer.status == status)
-            #expect(answer.text.contains(says), "\(answer.text)")
-            #expect(answer.headers["content-type"] == json)
+            let response = try await sendRaw(fields, path: path, method: method, router: router)
+            #expect(response.status == status)
+            #expect(response.text.contains(says), "\(response.text)")
+            #expect(response.headers["content-type"] == json)
         }
-        let compressed = try await ask(
+        let compressed = try await sendRaw(
             ["content-type": "application/grpc", "grpc-encoding": "gzip"])
         #expect(compressed.grpcStatus == "12")
-        let unknown = try await ask(["content-type": "application/grpc"], path: "/a/B")
+        let unknown = try await sendRaw(["content-type": "application/grpc"], path: "/a/B")
         #expect(unknown.status == "200")
         #expect(unknown.grpcStatus == "12")
     }
 
-    @Test func theLongestTimeoutThatCanBeWrittenIsTaken() async throws {
+    @Test func theMaximumTimeoutIsAccepted() async throws {
         for timeout in ["99999999H", "99999999n", "0n"] {
-            let answer = try await ask(
+            let response = try await sendRaw(
                 ["content-type": "application/grpc", "grpc-timeout": timeout],
                 body: [0, 0, 0, 0, 0])
-            #expect(answer.grpcStatus == (timeout == "99999999H" ? "0" : answer.grpcStatus))
-            #expect(answer.grpcStatus == (timeout == "0n" ? "4" : answer.grpcStatus))
+            #expect(response.grpcStatus == (timeout == "99999999H" ? "0" : response.grpcStatus))
+            #expect(response.grpcStatus == (timeout == "0n" ? "4" : response.grpcStatus))
         }
-        let answer = try await ask(
+        let response = try await sendRaw(
             ["content-type": "application/json", "connect-timeout-ms": "9999999999"])
-        #expect(answer.status == "200")
+        #expect(response.status == "200")
     }
 
     @Test func oversizedMessagesAreRefused() async throws {
         var limits = RPCLimits()
         limits.maxMessageBytes = 100_000
         let big = [UInt8](repeating: 1, count: 3_000_000)
-        let json = try await ask(["content-type": "application/json"], body: big, limits: limits)
+        let json = try await sendRaw(
+            ["content-type": "application/json"], body: big, limits: limits)
         #expect(json.status == "413")
         #expect(json.text.contains("MESSAGE_TOO_LARGE"))
         try await Fixture.run(.echo, limits: limits) { fixture in
@@ -162,26 +163,26 @@ import Testing
 
     @Test func aLongHeaderListIsRefused() async throws {
         let long = String(repeating: "x", count: 20_000)
-        let answer = try await ask(["content-type": "application/json", "long": long])
-        #expect(answer.status == "431")
+        let response = try await sendRaw(["content-type": "application/json", "long": long])
+        #expect(response.status == "431")
     }
 
     @Test func anErrorInJSONHasConnectsShape() async throws {
         var router = Router()
         router.register("/test/Fail") { $0.fail(Failure(.unknownTopicOrPartition, "no \"t\"")) }
-        let answer = try await ask(
+        let response = try await sendRaw(
             ["content-type": "application/json"], path: "/test/Fail", router: router)
-        #expect(answer.status == "404")
+        #expect(response.status == "404")
         #expect(
-            answer.text == #"{"code":"not_found","message":"no \"t\"","details":["#
+            response.text == #"{"code":"not_found","message":"no \"t\"","details":["#
                 + #"{"type":"millrace.v1.ErrorInfo","debug":"#
                 + #"{"error":"UNKNOWN_TOPIC_OR_PARTITION","retriable":true}}]}"# + "\n")
     }
 
-    @Test func aProcessThatAnswersIsHealthy() async throws {
-        let answer = try await ask(
+    @Test func theHealthCheckReportsServing() async throws {
+        let response = try await sendRaw(
             ["content-type": "application/grpc"], path: "/grpc.health.v1.Health/Check",
             body: [0, 0, 0, 0, 0])
-        #expect(answer.body.readableBytesView.elementsEqual([0, 0, 0, 0, 2, 8, 1]))
+        #expect(response.body.readableBytesView.elementsEqual([0, 0, 0, 0, 2, 8, 1]))
     }
 }

@@ -36,7 +36,7 @@ struct CallLogTests {
             slowTime: .seconds(1), logger: Logger(label: "test") { _ in Handler(lines: lines) })
         #expect(!log.isSlow(nanoseconds: 1_000_000_000) && log.isSlow(nanoseconds: 1_000_000_001))
         for _ in 0..<1_000 {
-            log.wasSlow("t.T/Do", nanoseconds: 2_000_000_000, caller: caller, trace: nil)
+            log.logSlowCall("t.T/Do", nanoseconds: 2_000_000_000, caller: caller, trace: nil)
         }
         let written = lines.all.withLock { $0 }
         // The clock may pass into another second or two meanwhile.
@@ -44,7 +44,7 @@ struct CallLogTests {
         #expect(written.first?["ms"] == "2000" && written.first?["peer"] == "10.0.0.7:1")
     }
 
-    @Test func onlyFaultsOfTheClusterAreWrittenUnlessSomebodyAsksForMore() {
+    @Test func clientErrorsAreLoggedOnlyAtDebugLevel() {
         let lines = Lines()
         let log = CallLog(
             slowTime: .seconds(1), logger: Logger(label: "test") { _ in Handler(lines: lines) })
@@ -64,11 +64,11 @@ struct CallLogTests {
             "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01-more",
             "01-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01-\n",
         ])
-    func whatIsNoTraceContextIsIgnored(text: String) {
+    func anInvalidTraceContextIsIgnored(text: String) {
         #expect(TraceContext(text) == nil)
     }
 
-    @Test func aLaterVersionMaySayMore() {
+    @Test func aLaterTraceVersionMayHaveMoreFields() {
         let text = "01-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01-more"
         #expect(TraceContext(text)?.traceID == "4bf92f3577b34da6a3ce929d0e0e4736")
     }

@@ -9,7 +9,7 @@ import Testing
 
 @Suite struct DeferredAuthenticationTests {
     /// Queues the first attempts, and then accepts the header `right`.
-    private final class Queueing: CallerCheck {
+    private final class Queueing: CallAuthenticator {
         let waits: Mutex<Int>
 
         init(waits: Int) { self.waits = Mutex(waits) }
@@ -39,10 +39,11 @@ import Testing
     /// Returns the size of the echo, or the name of the error.
     private func echo(bytes: Int, as header: String, waits: Int) async throws -> String {
         let group = MultiThreadedEventLoopGroup.singleton
-        let door = RPCDoor(
-            .echo, limits: RPCLimits(), callers: Queueing(waits: waits), logger: Fixture.logger)
+        let handler = RPCHandler(
+            .echo, limits: RPCLimits(), authenticator: Queueing(waits: waits),
+            logger: Fixture.logger)
         let server = try await Listener.start(
-            host: "127.0.0.1", port: 0, doors: [door], group: group, logger: Fixture.logger)
+            host: "127.0.0.1", port: 0, handlers: [handler], group: group, logger: Fixture.logger)
         let client = RPCClient(
             host: "127.0.0.1", port: server.port, eventLoop: group.next(), logger: Fixture.logger)
         let result = await withCheckedContinuation { continuation in
@@ -54,12 +55,12 @@ import Testing
         client.close()
         await server.stop(grace: .zero)
         switch result {
-        case .success(let answer): return "\(answer.readableBytes)"
+        case .success(let response): return "\(response.readableBytes)"
         case .failure(let failure): return failure.code?.name ?? ""
         }
     }
 
-    @Test func aQueuedCallIsServedOrRefusedWhenItsTurnComes() async throws {
+    @Test func aDeferredCallIsEventuallyServedOrRejected() async throws {
         #expect(try await echo(bytes: 40_000, as: "right", waits: 5) == "40000")
         #expect(try await echo(bytes: 10, as: "wrong", waits: 5) == "SASL_AUTHENTICATION_FAILED")
     }

@@ -19,13 +19,13 @@ struct Fixture: Sendable {
     static func run<Result>(
         _ router: Router, limits: RPCLimits = RPCLimits(), clientLimits: RPCLimits = RPCLimits(),
         port: PortLimits = PortLimits(), memory: MemoryBudget = MemoryBudget(),
-        callers: (any CallerCheck)? = nil,
+        callers: (any CallAuthenticator)? = nil,
         _ body: (Fixture) async throws -> Result
     ) async throws -> Result {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
-        let door = RPCDoor(router, limits: limits, callers: callers, logger: logger)
+        let handler = RPCHandler(router, limits: limits, authenticator: callers, logger: logger)
         let server = try await Listener.start(
-            host: "127.0.0.1", port: 0, doors: [door, door.http1],
+            host: "127.0.0.1", port: 0, handlers: [handler, handler.http1],
             limits: port, memory: memory, group: group, logger: logger)
         let client = RPCClient(
             host: "127.0.0.1", port: server.port, eventLoop: group.next(), limits: clientLimits,

@@ -45,9 +45,9 @@ struct HTTP1Tests {
     func pipelining() async throws {
         let count = 2_000
         let calls = (0..<count).map { post("/test/Echo", "\($0)") }.joined()
-        let answer = try await send(
+        let response = try await send(
             calls + "GET /page?x=1 HTTP/1.1\r\nHost: x\r\n\(last)\r\n")
-        let parts = answer.split(separator: "HTTP/1.1 ")
+        let parts = response.split(separator: "HTTP/1.1 ")
         #expect(parts.count == count + 1)
         for (number, part) in parts.dropLast().enumerated() {
             #expect(part.hasPrefix("200 OK\r\n") && part.hasSuffix("\r\n\r\n\(number)"))
@@ -59,29 +59,30 @@ struct HTTP1Tests {
     @Test func aRequestThatStopsArrivingDoesNotKeepItsConnection() async throws {
         var limits = RPCLimits()
         limits.maxRequestPause = .milliseconds(20)
-        let answer = try await send(String(post("/test/Echo", "words").dropLast()), limits: limits)
-        #expect(answer.contains("has stopped arriving"))
+        let response = try await send(
+            String(post("/test/Echo", "words").dropLast()), limits: limits)
+        #expect(response.contains("has stopped arriving"))
     }
 
-    @Test func anAnswerThatIsMadeBitByBitComesInChunks() async throws {
-        let answer = try await send(post("/test/Count", "", last))
-        #expect(answer.contains("transfer-encoding: chunked\r\n"))
-        #expect(answer.hasSuffix("1\r\n4\r\n1\r\n\n\r\n0\r\n\r\n"))
+    @Test func aStreamingResponseIsChunked() async throws {
+        let response = try await send(post("/test/Count", "", last))
+        #expect(response.contains("transfer-encoding: chunked\r\n"))
+        #expect(response.hasSuffix("1\r\n4\r\n1\r\n\n\r\n0\r\n\r\n"))
     }
 
-    @Test func aHeadRequestIsToldTheLengthOnly() async throws {
-        let answer = try await send("HEAD /page HTTP/1.1\r\nHost: x\r\n\(last)\r\n")
-        #expect(answer.contains("content-length: 5\r\n"))
-        #expect(answer.hasSuffix("\r\n\r\n"))
+    @Test func aHeadRequestGetsOnlyHeaders() async throws {
+        let response = try await send("HEAD /page HTTP/1.1\r\nHost: x\r\n\(last)\r\n")
+        #expect(response.contains("content-length: 5\r\n"))
+        #expect(response.hasSuffix("\r\n\r\n"))
     }
 
-    @Test func anOldClientIsToldTheEndByThatOfTheConnection() async throws {
-        let answer = try await send("GET /page HTTP/1.0\r\n\r\n")
-        #expect(answer.hasPrefix("HTTP/1.0 200 OK\r\n"))
-        #expect(answer.hasSuffix("words"))
+    @Test func anHTTP10ResponseClosesTheConnection() async throws {
+        let response = try await send("GET /page HTTP/1.0\r\n\r\n")
+        #expect(response.hasPrefix("HTTP/1.0 200 OK\r\n"))
+        #expect(response.hasSuffix("words"))
     }
 
-    @Test func whatCannotBeServedIsRefusedWithAReason() async throws {
+    @Test func invalidRequestsAreRejectedWithAReason() async throws {
         var limits = RPCLimits()
         limits.maxMessageBytes = 1_000
         let cases: [(request: String, status: String, says: String)] = [
@@ -104,9 +105,9 @@ struct HTTP1Tests {
             ),
         ]
         for (request, status, says) in cases {
-            let answer = try await send(request, limits: limits)
-            #expect(answer.hasPrefix("HTTP/1.1 \(status) "), "\(answer)")
-            #expect(answer.contains(says), "\(answer)")
+            let response = try await send(request, limits: limits)
+            #expect(response.hasPrefix("HTTP/1.1 \(status) "), "\(response)")
+            #expect(response.contains(says), "\(response)")
         }
     }
 
@@ -128,9 +129,9 @@ struct HTTP1Tests {
         }
     }
 
-    @Test func aRequestThatIsAnnouncedIsAskedFor() async throws {
-        let answer = try await send(post("/test/Echo", "[1]", "Expect: 100-continue\r\n" + last))
-        #expect(answer.hasPrefix("HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\n"))
-        #expect(answer.hasSuffix("[1]"))
+    @Test func expect100ContinueIsHonored() async throws {
+        let response = try await send(post("/test/Echo", "[1]", "Expect: 100-continue\r\n" + last))
+        #expect(response.hasPrefix("HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\n"))
+        #expect(response.hasSuffix("[1]"))
     }
 }

@@ -6,7 +6,7 @@ import Testing
 @testable import RPC
 
 /// HTTP/1.1 clients that do not read their responses.
-@Suite struct HTTP1UnreadAnswersTests {
+@Suite struct HTTP1UnreadResponsesTests {
     private let request = "GET /page HTTP/1.1\r\nHost: x\r\n"
 
     private func serve(_ body: (EmbeddedChannel, any ServedConnection) throws -> Void) throws {
@@ -14,7 +14,7 @@ import Testing
         router.page("/page") { call in
             call.respond(page: ByteBuffer(string: "words"), contentType: "text/plain")
         }
-        let door = RPCDoor(router, logger: Fixture.logger).http1
+        let handler = RPCHandler(router, logger: Fixture.logger).http1
         let channel = EmbeddedChannel()
         defer {
             channel.close(promise: nil)
@@ -22,16 +22,16 @@ import Testing
         }
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
         let connection = PortConnection(
-            channel, listener: "PLAINTEXT", reception: Reception(doors: [door]),
+            channel, listener: "PLAINTEXT", detector: ProtocolDetector(handlers: [handler]),
             limits: PortLimits(), logger: Fixture.logger)
-        guard case .served(let served) = try door.admit(connection) else {
+        guard case .served(let served) = try handler.admit(connection) else {
             Issue.record("the handler does not serve the connection")
             return
         }
         try body(channel, served)
     }
 
-    @Test func requestsWaitWhileEarlierAnswersAreNotRead() throws {
+    @Test func requestsWaitWhileEarlierResponsesAreUnread() throws {
         try serve { channel, served in
             channel.isWritable = false
             try channel.writeInbound(
@@ -44,7 +44,7 @@ import Testing
         }
     }
 
-    @Test func aLastAnswerThatIsNotReadDoesNotKeepItsConnection() throws {
+    @Test func anUnreadLastResponseDoesNotKeepItsConnection() throws {
         try serve { channel, served in
             try channel.pipeline.syncOperations.addHandler(FullSocket(), position: .first)
             try channel.writeInbound(ByteBuffer(string: request + "Connection: close\r\n\r\n"))

@@ -25,8 +25,8 @@ struct HostileFramesTests {
     }
 
     /// The error code of the GOAWAY that ends `response`.
-    private func goAway(_ answer: ByteBuffer) -> UInt32? {
-        var rest = answer
+    private func goAway(_ response: ByteBuffer) -> UInt32? {
+        var rest = response
         var code: UInt32?
         while let head = rest.readInteger(as: UInt32.self), rest.readBytes(length: 5) != nil,
             let payload = rest.readSlice(length: Int(head >> 8))
@@ -38,14 +38,14 @@ struct HostileFramesTests {
         return code
     }
 
-    private func answer(to frames: [UInt8]) async throws -> UInt32? {
+    private func goAwayCode(to frames: [UInt8]) async throws -> UInt32? {
         try await Fixture.run(.echo) { fixture in
-            let answer = try await RawPeer.exchange(
+            let response = try await RawPeer.exchange(
                 Self.preface + Self.frame(4) + frames, port: fixture.server.port,
                 group: fixture.group)
             // Other clients are served as before.
             #expect(await fixture.unary("/test/Echo", []) == .success(ByteBuffer()))
-            return goAway(answer)
+            return goAway(response)
         }
     }
 
@@ -55,30 +55,31 @@ struct HostileFramesTests {
             frame(0, stream: 1), frame(0, stream: 1, [7]), frame(2, stream: 1, [0, 0, 0, 0, 1]),
             frame(4), frame(6, [0, 0, 0, 0, 0, 0, 0, 0]), frame(8, [0, 0, 0, 1]), frame(0x77),
         ])
-    func aFloodIsCutOff(frame: [UInt8]) async throws {
+    func aFloodClosesTheConnection(frame: [UInt8]) async throws {
         let open = Self.frame(1, flags: 4, stream: 1, Self.fields)
-        #expect(try await answer(to: open + Self.repeated(frame)) != nil)
+        #expect(try await goAwayCode(to: open + Self.repeated(frame)) != nil)
     }
 
-    @Test func aHeaderBombIsCutOff() async throws {
+    @Test func aHeaderBombClosesTheConnection() async throws {
         // One field of 4,000 bytes goes into the compression table; then each byte stands for the whole field.
         let value = [UInt8](repeating: 0x61, count: 4_000)
         let bomb =
             Self.fields + [0x40, 0x01, 0x62, 0x7f, 0xa1, 0x1e] + value
             + [UInt8](repeating: 0xbe, count: 10_000)
-        #expect(try await answer(to: Self.frame(1, flags: 5, stream: 1, bomb)) == 0xb)
+        #expect(try await goAwayCode(to: Self.frame(1, flags: 5, stream: 1, bomb)) == 0xb)
     }
 
-    @Test func framesForStreamsThatAreOverAreErrors() async throws {
+    @Test func framesForClosedStreamsAreErrors() async throws {
         let request = Self.frame(1, flags: 4, stream: 3, Self.fields)
         let reset = Self.frame(3, stream: 3, [0, 0, 0, 8])
         let data = Self.frame(0, flags: 1, stream: 3, [UInt8](repeating: 1, count: 20))
-        #expect(try await answer(to: request + reset + data) == 5)
-        #expect(try await answer(to: request + reset + request) == 5)
+        #expect(try await goAwayCode(to: request + reset + data) == 5)
+        #expect(try await goAwayCode(to: request + reset + request) == 5)
         #expect(
-            try await answer(to: request + Self.frame(1, flags: 4, stream: 1, Self.fields)) == 1)
+            try await goAwayCode(to: request + Self.frame(1, flags: 4, stream: 1, Self.fields)) == 1
+        )
         #expect(
-            try await answer(
+            try await goAwayCode(
                 to: Self.frame(1, flags: 4, stream: 1, [UInt8](repeating: 0, count: 20_000))) == 6)
     }
 
@@ -94,7 +95,7 @@ struct HostileFramesTests {
         }
     }
 
-    @Test func whenThereAreTooManyConnectionsIdleOnesMakeRoom() async throws {
+    @Test func idleConnectionsAreClosedAtTheConnectionLimit() async throws {
         var limits = PortLimits()
         limits.maxConnections = 4
         try await Fixture.run(.echo, port: limits) { fixture in

@@ -44,11 +44,11 @@ import Testing
         "tru",
         "nul", "\"", "\"\\x\"", "\"\\u12\"", "\"a\nb\"", "{} {}", "{\"a\" 1}", "+1", ".5", "NaN",
     ])
-    func whatIsNoJSONIsRefused(text: String) {
+    func invalidJSONIsRejected(text: String) {
         #expect(throws: Failure.self) { try stored(text) }
     }
 
-    @Test func errorsSayWhereTheyAre() {
+    @Test func errorsHaveLineAndColumn() {
         do {
             _ = try stored("{\"a\": 1,\n \"b\" 2}")
             Issue.record("invalid JSON was accepted")
@@ -65,7 +65,7 @@ import Testing
         #expect(throws: Failure.self) { try stored(String(repeating: "[", count: 1_000_000)) }
     }
 
-    @Test func otherThanUTF8IsRefused() {
+    @Test func invalidUTF8IsRejected() {
         #expect(throws: Failure.self) {
             try JSONReader.read(ByteBuffer(bytes: [0x22, 0xff, 0x22])) { reader throws(Failure) in
                 try reader.readText()

@@ -103,7 +103,7 @@ import Testing
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         // A port that was free a moment ago.
         let server = try await Listener.start(
-            host: "127.0.0.1", port: 0, doors: [RPCDoor(.echo, logger: Fixture.logger)],
+            host: "127.0.0.1", port: 0, handlers: [RPCHandler(.echo, logger: Fixture.logger)],
             group: group, logger: Fixture.logger)
         await server.stop(grace: .zero)
         let client = RPCClient(
@@ -114,7 +114,8 @@ import Testing
         #expect(error.isUnprocessed)
         #expect(error.isConnectionRefused)
         let second = try await Listener.start(
-            host: "127.0.0.1", port: server.port, doors: [RPCDoor(.echo, logger: Fixture.logger)],
+            host: "127.0.0.1", port: server.port,
+            handlers: [RPCHandler(.echo, logger: Fixture.logger)],
             group: group,
             logger: Fixture.logger)
         #expect(await fixture.unary("/test/Echo", []) == .success(ByteBuffer()))
@@ -141,7 +142,7 @@ import Testing
         }
     }
 
-    @Test func aServerThatNeverAnswersIsFoundDead() async throws {
+    @Test func anUnresponsiveServerIsDetected() async throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let silent = try await ServerBootstrap(group: group)
             .bind(host: "127.0.0.1", port: 0).get()
@@ -168,13 +169,13 @@ import Testing
         try await Fixture.run(.echo, limits: limits) { fixture in
             let preface = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)
             let settings: [UInt8] = [0, 0, 0, 4, 0, 0, 0, 0, 0]
-            let answer = try await RawPeer.exchange(
+            let response = try await RawPeer.exchange(
                 preface + settings, port: fixture.server.port, group: fixture.group)
-            #expect(answer.readableBytes > 0)
+            #expect(response.readableBytes > 0)
         }
     }
 
-    @Test func moreCallsThanTheServerAllowsWaitTheirTurn() async throws {
+    @Test func callsAboveTheStreamLimitAreQueued() async throws {
         var limits = RPCLimits()
         limits.maxConcurrentStreams = 3
         let most = Mutex((now: 0, most: 0))
@@ -187,7 +188,7 @@ import Testing
             }
         }
         var clientLimits = RPCLimits()
-        clientLimits.maxWaitForRoom = .seconds(600)
+        clientLimits.maxStreamWait = .seconds(600)
         try await Fixture.run(router, limits: limits, clientLimits: clientLimits) { fixture in
             await withTaskGroup(of: Bool.self) { group in
                 for _ in 0..<60 {
@@ -205,7 +206,7 @@ import Testing
         var limits = RPCLimits()
         limits.maxConcurrentStreams = 3
         var clientLimits = RPCLimits()
-        clientLimits.maxWaitForRoom = .milliseconds(1)
+        clientLimits.maxStreamWait = .milliseconds(1)
         var router = Router.echo
         let count = Mutex(0)
         let allAreOpen = Event<Void>()
@@ -282,7 +283,7 @@ import Testing
             }
             for result in results {
                 switch result {
-                case .success(let answer): #expect(answer == piece)
+                case .success(let response): #expect(response == piece)
                 case .failure(let error): #expect(error.isUnprocessed || error == .memoryExhausted)
                 }
             }

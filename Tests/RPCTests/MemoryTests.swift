@@ -10,16 +10,16 @@ import Testing
 /// Clients that try to exhaust a server's memory over HTTP.
 @Suite struct MemoryTests {
     /// `authorization: user` authenticates, and `/test/Node` is for nodes.
-    private struct Callers: CallerCheck {
+    private struct Callers: CallAuthenticator {
         var requiresAuthentication = false
 
         func identify(_ caller: Caller, authorization: String) throws(Failure) -> Caller {
-            caller.known(as: Principal(name: authorization), by: .certificate)
+            caller.authenticated(as: Principal(name: authorization), by: .certificate)
         }
         func isCurrent(_ caller: Caller) -> Bool { true }
         func admit(_ caller: Caller, to path: String) throws(Failure) {}
         func isUnauthenticated(_ caller: Caller) -> Bool {
-            requiresAuthentication && caller.proof == .unproved
+            requiresAuthentication && caller.authentication == .unauthenticated
         }
         func isNodeMethod(_ path: String) -> Bool { path == "/test/Node" }
     }
@@ -33,7 +33,7 @@ import Testing
     init() {
         var limits = MemoryLimits()
         (limits.requests, limits.responses) = (Self.limit, Self.limit)
-        (limits.unauthenticated, limits.leastLimit) = (Self.limit, Self.limit)
+        (limits.unauthenticated, limits.minLimit) = (Self.limit, Self.limit)
         memory = MemoryBudget(limits)
         var router = Router.echo
         router.register("/test/Node") { $0.respond([$0.request]) }
@@ -122,11 +122,11 @@ import Testing
             for _ in 0..<70 { _ = try await send(Self.start, to: fixture) }
             try await wait(for: .unauthenticated) { $0.refusals + $0.evictions > 4 }
             try await Task.sleep(for: MemoryBudget.stallTime)
-            let answer = try await RawRequest.send(
+            let response = try await RawRequest.send(
                 ["content-type": "application/proto", "authorization": "alice"],
                 body: Array(repeating: 1, count: 2 << 20), port: fixture.server.port,
                 group: fixture.group)
-            #expect(answer.status == "200" && answer.body.readableBytes == 2 << 20)
+            #expect(response.status == "200" && response.body.readableBytes == 2 << 20)
         }
     }
 
@@ -187,7 +187,7 @@ import Testing
     }
 
     @Test(.timeLimit(.minutes(2)))
-    func whatACallChargesCountsUntilItEnds() async throws {
+    func aCallsChargesAreHeldUntilItEnds() async throws {
         var router = Router()
         router.register("/test/Charge") { [memory] call in
             let (fits, isTooMuch) = (call.charge(1 << 20), !call.charge(Self.limit))
@@ -214,9 +214,9 @@ import Testing
             let node = RPCClient(
                 host: "127.0.0.1", port: fixture.server.port, eventLoop: fixture.group.next(),
                 logger: Fixture.logger)
-            let answered = Event<Result<ByteBuffer, Failure>>()
-            node.unary("/test/Node", [], timeout: .seconds(60)) { answered.happen($0) }
-            #expect(await answered.value == .success(ByteBuffer()))
+            let responded = Event<Result<ByteBuffer, Failure>>()
+            node.unary("/test/Node", [], timeout: .seconds(60)) { responded.happen($0) }
+            #expect(await responded.value == .success(ByteBuffer()))
             // The node's connection does not count, so the only slot remains for a client.
             #expect(await fixture.unary("/test/Echo", []) == .success(ByteBuffer()))
             #expect(await status("/test/Echo") == nil)

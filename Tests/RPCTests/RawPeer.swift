@@ -46,7 +46,7 @@ final class RawPeer: ChannelInboundHandler, Sendable {
 /// One HTTP/2 request with arbitrary header fields and body, and its response.
 final class RawRequest: HTTP2StreamDelegate, HTTP2ConnectionDelegate, @unchecked Sendable {
     // All state is confined to the event loop until `response` is complete.
-    struct Answer: Sendable {
+    struct Response: Sendable {
         var headers = HTTP2Headers()
         var trailers: HTTP2Headers?
         var body = ByteBuffer()
@@ -61,8 +61,8 @@ final class RawRequest: HTTP2StreamDelegate, HTTP2ConnectionDelegate, @unchecked
     private let headers: HTTP2Headers
     private let body: [UInt8]
     private var connection: HTTP2Connection?
-    private var answer = Answer()
-    private let isDone = Event<Answer>()
+    private var response = Response()
+    private let isDone = Event<Response>()
 
     private init(headers: HTTP2Headers, body: [UInt8]) {
         self.headers = headers
@@ -72,7 +72,7 @@ final class RawRequest: HTTP2StreamDelegate, HTTP2ConnectionDelegate, @unchecked
     static func send(
         _ fields: KeyValuePairs<String, String>, path: String = "/test/Echo",
         method: String = "POST", body: [UInt8] = [], port: Int, group: any EventLoopGroup
-    ) async throws -> Answer {
+    ) async throws -> Response {
         var headers = HTTP2Headers([
             ":method": method, ":scheme": "http", ":authority": "localhost", ":path": path,
         ])
@@ -88,9 +88,9 @@ final class RawRequest: HTTP2StreamDelegate, HTTP2ConnectionDelegate, @unchecked
                 }
             }
             .connect(host: "127.0.0.1", port: port).get()
-        let answer = await request.isDone.value
+        let response = await request.isDone.value
         try await channel.close().get()
-        return answer
+        return response
     }
 
     func connectionStarted(_ connection: HTTP2Connection) {
@@ -100,15 +100,15 @@ final class RawRequest: HTTP2StreamDelegate, HTTP2ConnectionDelegate, @unchecked
     }
 
     func streamReceivedHeaders(_ stream: HTTP2Stream) {
-        if answer.headers.count == 0 {
-            answer.headers = stream.headers
+        if response.headers.count == 0 {
+            response.headers = stream.headers
         } else {
-            answer.trailers = stream.headers
+            response.trailers = stream.headers
         }
     }
 
     func stream(_ stream: HTTP2Stream, received bytes: UnsafeRawBufferPointer) {
-        answer.body.writeBytes(bytes)
+        response.body.writeBytes(bytes)
         stream.connection?.consume(bytes.count)
         stream.consume(bytes.count)
     }
@@ -117,14 +117,14 @@ final class RawRequest: HTTP2StreamDelegate, HTTP2ConnectionDelegate, @unchecked
     func streamBecameWritable(_ stream: HTTP2Stream) {}
 
     func streamClosed(_ stream: HTTP2Stream, _ end: HTTP2StreamEnd) {
-        answer.end = end
-        isDone.happen(answer)
+        response.end = end
+        isDone.happen(response)
     }
 
     func connection(_ connection: HTTP2Connection, opened stream: HTTP2Stream) {}
     func connectionCapacityChanged(_ connection: HTTP2Connection) {}
     func connection(_ connection: HTTP2Connection, closed stream: HTTP2Stream) {}
     func connectionEnded(_ connection: HTTP2Connection, _ end: HTTP2ConnectionEnd) {
-        isDone.happen(answer)
+        isDone.happen(response)
     }
 }

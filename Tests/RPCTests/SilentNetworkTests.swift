@@ -10,7 +10,7 @@ import Testing
 /// A network that silently drops packets.
 @Suite struct SilentNetworkTests {
     /// A TCP proxy that can be made to drop all traffic of its existing connections.
-    private final class Network: Sendable {
+    private final class Proxy: Sendable {
         private struct State {
             var generation = 0
             var connections = 0
@@ -20,7 +20,7 @@ import Testing
 
         var connections: Int { state.withLock { $0.connections } }
 
-        func loseWhatThereIs() { state.withLock { $0.generation += 1 } }
+        func blackholeExistingConnections() { state.withLock { $0.generation += 1 } }
 
         func listen(to port: Int, _ group: any EventLoopGroup) async throws -> any Channel {
             try await ServerBootstrap(group: group)
@@ -62,10 +62,10 @@ import Testing
     }
 
     private func run(
-        _ router: Router, _ body: (Network, Fixture) async throws -> Void
+        _ router: Router, _ body: (Proxy, Fixture) async throws -> Void
     ) async throws {
         try await Fixture.run(router) { fixture in
-            let network = Network()
+            let network = Proxy()
             let listener = try await network.listen(to: fixture.server.port, fixture.group)
             let client = RPCClient(
                 host: "127.0.0.1", port: listener.localAddress?.port ?? 0,
@@ -77,10 +77,10 @@ import Testing
         }
     }
 
-    @Test func theCallAfterOneWithoutAnAnswerTakesAnotherConnection() async throws {
+    @Test func theCallAfterATimeoutUsesANewConnection() async throws {
         try await run(.echo) { network, fixture in
             #expect(await fixture.unary("/test/Echo", []) == .success(ByteBuffer()))
-            network.loseWhatThereIs()
+            network.blackholeExistingConnections()
             let lost = await fixture.unary("/test/Echo", [], timeout: .milliseconds(300))
             #expect(throws: Failure.self) { try lost.get() }
             // With the old connection it would wait for a keep-alive to fail.
@@ -89,13 +89,13 @@ import Testing
         }
     }
 
-    @Test func aCallKnowsWhetherItsPeerHasLeftOrFallenSilent() async throws {
+    @Test func aCallDistinguishesAClosedPeerFromASilentOne() async throws {
         for isSilent in [false, true] {
             let started = Event<Void>()
             let ended = Event<Bool>()
             var router = Router()
             router.register("/test/Never") { call in
-                call.onCancel = { ended.happen(call.wasLeftByPeer) }
+                call.onCancel = { ended.happen(call.wasClosedByPeer) }
                 call.endWhenSilent(for: isSilent ? .milliseconds(100) : .seconds(600))
                 started.happen()
             }
@@ -103,7 +103,7 @@ import Testing
                 fixture.client.unary("/test/Never", [], timeout: .seconds(600)) { _ in }
                 await started.value
                 if isSilent {
-                    network.loseWhatThereIs()
+                    network.blackholeExistingConnections()
                 } else {
                     fixture.client.close()
                 }
@@ -112,14 +112,14 @@ import Testing
         }
     }
 
-    @Test func callsUnderWayGetTheirAnswersOnTheOldConnection() async throws {
+    @Test func callsInFlightCompleteOnTheOldConnection() async throws {
         let waiting = Event<ServerCall>()
-        let answered = Event<Result<ByteBuffer, Failure>>()
+        let responded = Event<Result<ByteBuffer, Failure>>()
         var router = Router.echo
         router.register("/test/Wait") { waiting.happen($0) }
         router.register("/test/Never") { _ in }
         try await run(router) { network, fixture in
-            fixture.client.unary("/test/Wait", [], timeout: .seconds(60)) { answered.happen($0) }
+            fixture.client.unary("/test/Wait", [], timeout: .seconds(60)) { responded.happen($0) }
             let call = await waiting.value
             for _ in 0..<3 {
                 let never = await fixture.unary("/test/Never", [], timeout: .milliseconds(300))
@@ -128,7 +128,7 @@ import Testing
             // A slow peer is not given more than one connection beside the old one.
             #expect(network.connections == 2)
             call.eventLoop.execute { call.respond([ByteBuffer()]) }
-            #expect(await answered.value == .success(ByteBuffer()))
+            #expect(await responded.value == .success(ByteBuffer()))
             #expect(await fixture.unary("/test/Echo", []) == .success(ByteBuffer()))
         }
     }

@@ -47,10 +47,10 @@ import Testing
         }
     }
 
-    @Test func bothSidesOfADialogueSendForAsLongAsTheyWant() async throws {
+    @Test func bothSidesOfABidirectionalStreamKeepSending() async throws {
         let left = Event<Void>()
         var router = Router()
-        router.registerDialogue("/test/Echo") { call in
+        router.registerBidirectional("/test/Echo") { call in
             call.send([call.request])
             call.onMessage = { call.send([$0]) }
             call.onCancel = { left.happen() }
@@ -65,7 +65,7 @@ import Testing
             let all = Event<Void>()
             let messages = (0..<count).map { ByteBuffer(repeating: 1, count: $0 * 400) }
             let stream = fixture.client.serverStream(
-                "/test/Echo", [messages[0]], isDialogue: true,
+                "/test/Echo", [messages[0]], isBidirectional: true,
                 onMessage: { message in
                     let heard = sizes.withLock { sizes in
                         sizes.append(message.readableBytes)
@@ -84,10 +84,10 @@ import Testing
     @Test func aStreamInJSONIsOneObjectALine() async throws {
         var router = Router()
         router.register("/test/Lines", streaming: true) { call in
-            var answer = WireMetadataResponse()
+            var response = WireMetadataResponse()
             for name in ["a", "b\n"] {
-                answer.clusterID = name
-                call.send(answer)
+                response.clusterID = name
+                call.send(response)
             }
             call.finish()
         }
@@ -99,7 +99,7 @@ import Testing
             call.fail(Failure(.invalidRequest, "no"))
         }
         try await Fixture.run(router) { fixture in
-            func ask(_ path: String) async throws -> RawRequest.Answer {
+            func ask(_ path: String) async throws -> RawRequest.Response {
                 try await RawRequest.send(
                     ["content-type": "application/json"], path: path, body: Array("{}".utf8),
                     port: fixture.server.port, group: fixture.group)
@@ -142,7 +142,7 @@ import Testing
         return router
     }
 
-    @Test func aReaderThatHoldsBackStopsTheSenderUntilItGoesOn() async throws {
+    @Test func aSlowReaderAppliesBackpressure() async throws {
         let stopped = Event<Int>()
         let message = ByteBuffer(repeating: 9, count: 50_000)
         let router = tap(stopped, message: message)
@@ -183,7 +183,7 @@ import Testing
         }
     }
 
-    @Test func aMessageLargerThanTheWindowArrivesAll() async throws {
+    @Test func aMessageLargerThanTheWindowArrives() async throws {
         let message = ByteBuffer(repeating: 4, count: 1_000_000)
         var clientLimits = RPCLimits()
         clientLimits.streamWindow = 100_000

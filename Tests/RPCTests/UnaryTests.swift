@@ -7,7 +7,7 @@ import Testing
 @testable import RPC
 
 @Suite struct UnaryTests {
-    @Test func aCallIsAnsweredWithWhatTheHandlerSends() async throws {
+    @Test func aCallReturnsTheHandlersResponse() async throws {
         try await Fixture.run(.echo) { fixture in
             let sent = ByteBuffer(string: "hello")
             #expect(await fixture.unary("/test/Echo", [sent]) == .success(sent))
@@ -102,7 +102,7 @@ import Testing
             #"{"id":-1,"epoch":1,"host":"h","port":1}"#,
             #"{"id":1,"host":"h","port":1}"#,
         ])
-    func whatIsNoLeaderIsNotTakenForOne(text: String) {
+    func anInvalidLeaderHintIsIgnored(text: String) {
         #expect(CurrentLeader(json: text) == nil)
     }
 
@@ -118,7 +118,7 @@ import Testing
         }
     }
 
-    @Test func aVeryLongMessageIsCutNotLost() async throws {
+    @Test func aVeryLongErrorMessageIsTruncated() async throws {
         var router = Router()
         let text = String(repeating: "é", count: 100_000)
         router.register("/test/Fail") { $0.fail(Failure(.invalidRequest, text)) }
@@ -150,17 +150,17 @@ import Testing
     @Test func typedCallsWorkInBothEncodings() async throws {
         var router = Router()
         router.unary("/test/Typed") { (request: WireMetadataRequest, _) in
-            var answer = WireMetadataResponse()
-            answer.clusterID = request.topics.joined(separator: "+")
-            return answer
+            var response = WireMetadataResponse()
+            response.clusterID = request.topics.joined(separator: "+")
+            return response
         }
         try await Fixture.run(router) { fixture in
             var request = WireMetadataRequest()
             request.topics = ["a", "b"]
-            let answer = try await fixture.client.call(
+            let response = try await fixture.client.call(
                 "/test/Typed", request, returning: WireMetadataResponse.self,
                 timeout: .seconds(30))
-            #expect(answer.clusterID == "a+b")
+            #expect(response.clusterID == "a+b")
             let json = try await fixture.unary(
                 "/test/Typed", [ByteBuffer(string: #"{"topics":["x"]}"#)], encoding: .json
             ).get()

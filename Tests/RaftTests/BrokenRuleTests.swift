@@ -30,7 +30,7 @@
         func brokenRuleDoesHarm(rule: BrokenRule) {
             _ = search("harm of \(rule)") {
                 let simulator = Simulator(seed: $0, brokenRule: rule)
-                simulator.checker.judgesHarmOnly = true
+                simulator.checker.checksConsequencesOnly = true
                 return simulator
             }
         }

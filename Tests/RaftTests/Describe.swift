@@ -85,7 +85,7 @@ enum Describe {
         case .persistElectionState(let state, _):
             "writes epoch=\(state.epoch)" + (state.votedFor.map { " vote=\(replica($0))" } ?? "")
                 + (state.leader.map { " leader=\($0)" } ?? "")
-        case .send, .answer, .answerFetch, .answerSnapshot: nil
+        case .send, .respond, .respondToFetch, .respondToFetchSnapshot: nil
         case .refuse: "refuses a request"
         case .appendLeaderChange(let change):
             "appends \(change.offset): leader change, epoch \(change.epoch)"

@@ -95,7 +95,7 @@ struct RaftNodeTests {
             voter: ReplicaKey(id: 1))
         let effects = node.step(.request(.vote(request), token: token), now: .zero)
         #expect(node.election.votedFor != keys[1])
-        for case .answer(_, .vote(let response)) in effects { #expect(!response.isGranted) }
+        for case .respond(_, .vote(let response)) in effects { #expect(!response.isGranted) }
     }
 
     @Test func malformedRequestsAreRefused() throws {
@@ -138,7 +138,7 @@ struct RaftNodeTests {
         #expect(node.election.epoch == 0)
     }
 
-    @Test func epochsFarAheadAreNotBelieved() throws {
+    @Test func epochsFarAheadAreRejected() throws {
         let keys = (1...3).map { ReplicaKey(id: NodeID($0)) }
         var node = try start(keys[0], voters: keys, election: ElectionState(epoch: 5))
         func vote(_ epoch: LeaderEpoch) -> RaftInput {
@@ -161,7 +161,7 @@ struct RaftNodeTests {
         #expect(new.election.epoch == most.next)
     }
 
-    @Test func answersWaitForAFullQueueOnly() throws {
+    @Test func heldResponsesAreBounded() throws {
         let keys = (1...3).map { ReplicaKey(id: NodeID($0)) }
         var node = try start(keys[0], voters: keys)
         var refused = 0
@@ -172,17 +172,17 @@ struct RaftNodeTests {
             let effects = node.step(
                 .request(.vote(request), token: RequestToken(rawValue: number)), now: .zero)
             for case .refuse in effects { refused += 1 }
-            for case .answer in effects {
+            for case .respond in effects {
                 Issue.record("a response was sent before the vote was durable")
             }
         }
-        #expect(refused == 2_000 - RaftConfig().maxHeldAnswers)
+        #expect(refused == 2_000 - RaftConfig().maxHeldResponses)
         let effects = node.step(.electionStatePersisted(write: 2), now: .zero)
-        let answered = effects.count { if case .answer = $0 { true } else { false } }
-        #expect(answered == RaftConfig().maxHeldAnswers)
+        let answered = effects.count { if case .respond = $0 { true } else { false } }
+        #expect(answered == RaftConfig().maxHeldResponses)
     }
 
-    @Test func voterThatGoesBackToItsLostLeaderDoesNotHearIt() throws {
+    @Test func returningToALostLeaderIsNotContact() throws {
         var replica = SingleReplica(
             SingleReplica.key(1), voters: try SingleReplica.set(1, 2, 3), epoch: 1, leader: 2)
         var timesNamed = 0
@@ -191,7 +191,7 @@ struct RaftNodeTests {
             replica.pass(.milliseconds(50))
             if replica.node.leader == 2, named == nil { timesNamed += 1 }
             named = replica.node.leader
-            #expect(!replica.node.hearsLeader)
+            #expect(!replica.node.hasLeaderContact)
         }
         #expect(timesNamed > 1)
     }
@@ -228,7 +228,7 @@ struct RaftNodeTests {
         #expect(log.end(of: 9) == EpochEnd(epoch: 6, endOffset: 6))
     }
 
-    @Test func logShapesThatCannotBeAreRejected() {
+    @Test func invalidLogStatesAreRejected() {
         let first = EpochStart(epoch: 1, startOffset: 0)
         #expect(LogState(startOffset: 0, endOffset: 2, epochs: []) == nil)
         #expect(LogState(startOffset: 3, endOffset: 2, epochs: []) == nil)

@@ -20,7 +20,7 @@ struct ReadTests {
         RequestToken(rawValue: 1_000 + number)
     }
 
-    private func questions(_ effects: [RaftEffect]) -> [NodeID: RequestID] {
+    private func confirmationRequests(_ effects: [RaftEffect]) -> [NodeID: RequestID] {
         var asked: [NodeID: RequestID] = [:]
         for case .send(.beginQuorumEpoch, let peer, let id) in effects { asked[peer] = id }
         return asked
@@ -36,7 +36,7 @@ struct ReadTests {
 
     @Test func majorityInTheSameEpochConfirms() throws {
         var replica = try leader(1, 2, 3, 4, 5)
-        let asked = questions(replica.step(.read(token(1))))
+        let asked = confirmationRequests(replica.step(.read(token(1))))
         #expect(asked.keys.sorted() == [2, 3, 4, 5])
         #expect(!(try confirm(asked[2], &replica)).contains(.readConfirmed(token(1))))
         // Each voter's response counts once.
@@ -44,25 +44,25 @@ struct ReadTests {
         #expect(try confirm(asked[5], &replica).contains(.readConfirmed(token(1))))
     }
 
-    @Test func loneVoterNeedsNobody() throws {
+    @Test func singleVoterConfirmsAlone() throws {
         var replica = try leader(1)
         #expect(replica.step(.read(token(1))).contains(.readConfirmed(token(1))))
     }
 
     @Test func readThatComesLaterWaitsForAnotherRound() throws {
         var replica = try leader(1, 2, 3)
-        let asked = questions(replica.step(.read(token(1))))
-        #expect(questions(replica.step(.read(token(2)))).isEmpty)
-        #expect(questions(replica.step(.read(token(3)))).isEmpty)
+        let asked = confirmationRequests(replica.step(.read(token(1))))
+        #expect(confirmationRequests(replica.step(.read(token(2)))).isEmpty)
+        #expect(confirmationRequests(replica.step(.read(token(3)))).isEmpty)
         let effects = try confirm(asked[2], &replica)
         #expect(effects.contains(.readConfirmed(token(1))))
         #expect(!effects.contains(.readConfirmed(token(2))))
-        let again = try confirm(questions(effects)[3], &replica)
+        let again = try confirm(confirmationRequests(effects)[3], &replica)
         #expect(again.contains(.readConfirmed(token(2))))
         #expect(again.contains(.readConfirmed(token(3))))
     }
 
-    @Test func readsThatNobodyAnswersAreRefusedInTheEnd() throws {
+    @Test func unconfirmedReadsTimeOut() throws {
         var replica = try leader(1, 2, 3)
         replica.step(.read(token(1)))
         // The others keep fetching, so that the leader does not resign.
@@ -73,12 +73,12 @@ struct ReadTests {
         #expect(replica.node.role.name == "leader")
         #expect(replica.node.nextDeadline > replica.now)
         // The next read starts a round of its own.
-        #expect(!questions(replica.step(.read(token(2)))).isEmpty)
+        #expect(!confirmationRequests(replica.step(.read(token(2)))).isEmpty)
     }
 
     @Test func newerEpochRefusesWhatWaits() throws {
         var replica = try leader(1, 2, 3)
-        let asked = questions(replica.step(.read(token(1))))
+        let asked = confirmationRequests(replica.step(.read(token(1))))
         replica.step(.read(token(2)))
         let effects = try confirm(asked[2], &replica, epoch: 2)
         #expect(effects.contains(.readRefused(token(1))))
@@ -97,21 +97,21 @@ struct ReadTests {
         #expect(replica.step(.read(token(1))).contains(.readRefused(token(1))))
     }
 
-    @Test func lostQuestionIsRepeated() throws {
+    @Test func lostRequestIsRetried() throws {
         var replica = try leader(1, 2, 3)
-        let asked = questions(replica.step(.read(token(1))))
+        let asked = confirmationRequests(replica.step(.read(token(1))))
         replica.step(.requestFailed(try #require(asked[2])))
-        let again = questions(replica.pass(.milliseconds(100)))
+        let again = confirmationRequests(replica.pass(.milliseconds(100)))
         #expect(try confirm(again[2], &replica).contains(.readConfirmed(token(1))))
     }
 
-    @Test func otherVotersMeanwhileAreAskedAnew() throws {
+    @Test func voterChangeRestartsTheRound() throws {
         var replica = try leader(1, 2, 3)
-        let asked = questions(replica.step(.read(token(1))))
+        let asked = confirmationRequests(replica.step(.read(token(1))))
         let change = VoterChange.remove(id: 2, directory: nil)
         let effects = try replica.node.changeVoters(change, now: replica.now).effects
         #expect(!(try confirm(asked[2], &replica)).contains(.readConfirmed(token(1))))
-        let again = questions(effects)
+        let again = confirmationRequests(effects)
         #expect(again.keys.sorted() == [3])
         #expect(try confirm(again[3], &replica).contains(.readConfirmed(token(1))))
     }
@@ -133,6 +133,6 @@ struct ReadTests {
             for case .readRefused in replica.step(.read(token(number))) { refused += 1 }
         }
         // The first is in a round already.
-        #expect(refused == 2_000 - 1 - RaftConfig().maxHeldAnswers)
+        #expect(refused == 2_000 - 1 - RaftConfig().maxHeldResponses)
     }
 }

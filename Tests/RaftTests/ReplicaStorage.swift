@@ -152,7 +152,7 @@ struct ReplicaStorage {
 
     /// Whether the disk has lost no durable state.
     var isIntact: Bool {
-        guard election?.past == .known else { return false }
+        guard election?.integrity == .known else { return false }
         guard let acknowledged else { return true }
         return (lastEpoch, endOffset)
             >= (acknowledged.epoch, Int(acknowledged.endOffset.rawValue))

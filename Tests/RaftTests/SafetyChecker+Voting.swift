@@ -4,7 +4,7 @@ import Raft
 /// Votes, epochs and voter sets.
 extension SafetyChecker {
     /// Every message that a replica sends must be backed by its durable state.
-    mutating func left(_ packet: Packet, by replica: SimulatedReplica) {
+    mutating func sent(_ packet: Packet, by replica: SimulatedReplica) {
         let disk = replica.disk
         let durable = disk.election ?? .initial
         switch packet.content {
@@ -52,7 +52,7 @@ extension SafetyChecker {
     }
 
     /// Checks a vote response that is being sent.
-    mutating func answered(
+    mutating func responded(
         _ request: VoteRequest, by voter: SimulatedReplica, _ response: VoteResponse,
         all: [SimulatedReplica]
     ) {
@@ -60,7 +60,7 @@ extension SafetyChecker {
         if request.voter != voter.key {
             fail("R16: \(voter.key) votes as \(request.voter)")
         }
-        checkPast(request, of: voter, all)
+        checkIntegrity(request, of: voter, all)
         if request.isPreVote {
             // Only the epochs below that of the campaign count, since a candidate may also have waited.
             preVotes[VoteKey(voter: request.candidate, epoch: request.epoch), default: []]
@@ -73,14 +73,14 @@ extension SafetyChecker {
     }
 
     /// A wiped voter grants no vote while a majority of the voters is intact.
-    private mutating func checkPast(
+    private mutating func checkIntegrity(
         _ request: VoteRequest, of voter: SimulatedReplica, _ all: [SimulatedReplica]
     ) {
-        guard graveyard[voter.key] != nil, let node = voter.node, node.election.past != .known,
+        guard graveyard[voter.key] != nil, let node = voter.node, node.election.integrity != .known,
             let voters = node.voterSet
         else { return }
         let withPast = all.count {
-            voters.isVoter($0.key) && $0.disk.election?.past == .known
+            voters.isVoter($0.key) && $0.disk.election?.integrity == .known
         }
         if withPast >= voters.majority {
             fail("R2: \(voter.id), whose disk was emptied, votes for \(request.candidate.id)")
@@ -88,7 +88,7 @@ extension SafetyChecker {
     }
 
     /// Only the leader of a fetch's epoch may serve it records: in another epoch, the fetch's offset may be stale.
-    mutating func answered(
+    mutating func responded(
         _ request: FetchRequest, by leader: NodeID, _ response: FetchResponse
     ) {
         if case .records = response.outcome, response.epoch != request.epoch {

@@ -6,7 +6,7 @@ struct SafetyChecker {
     private(set) var violations: [String] = []
     let config: RaftConfig
     /// Whether to ignore forbidden steps, and report only their consequences.
-    var judgesHarmOnly = false
+    var checksConsequencesOnly = false
     private static let harm = [
         "R1:", "R5:", "R6:", "R7:", "R10:", "R20:", "R22:", "read:", "halt:",
     ]
@@ -77,7 +77,9 @@ struct SafetyChecker {
     }
 
     mutating func fail(_ text: String) {
-        guard !judgesHarmOnly || Self.harm.contains(where: { text.hasPrefix($0) }) else { return }
+        guard !checksConsequencesOnly || Self.harm.contains(where: { text.hasPrefix($0) }) else {
+            return
+        }
         violations.append(text)
     }
 

@@ -102,7 +102,7 @@ final class ScenarioRunner {
                 directory: replica.disk.directory, bootstrapVoters: replica.disk.bootstrapVoters)
         case ("waive", let replica?):
             replica.kill()
-            replica.disk.election = ElectionState(epoch: 0, past: .waived)
+            replica.disk.election = ElectionState(epoch: 0, integrity: .waived)
         case ("lose", let replica?):
             replica.kill()
             replica.disk.loseTail(
@@ -159,7 +159,7 @@ final class ScenarioRunner {
                 replica.disk.election = ElectionState(epoch: LeaderEpoch(epoch))
             }
             replica.maxBatchesPerFetch = options["batches"].flatMap { Int($0) } ?? 8
-            replica.maxPiece = options["piece"].flatMap { Int64($0) } ?? 10
+            replica.maxChunkBytes = options["piece"].flatMap { Int64($0) } ?? 10
             replicas[id] = replica
         }
         snapshotBytes = options["bytes"].flatMap { Int64($0) } ?? 25
@@ -224,8 +224,8 @@ final class ScenarioRunner {
         isQuiet = false
     }
 
-    private func say(_ packet: Packet, _ fate: String = "") {
-        if !isQuiet { output.append(fate + Describe.packet(packet)) }
+    private func say(_ packet: Packet, _ outcome: String = "") {
+        if !isQuiet { output.append(outcome + Describe.packet(packet)) }
     }
 
     private func run(for duration: Duration) {
@@ -274,12 +274,12 @@ final class ScenarioRunner {
 
     private func deliver(_ arguments: [String]) {
         let link = arguments.first { $0.contains("->") }
-        let fate = arguments.last
+        let outcome = arguments.last
         let chosen = packets.filter { link == nil || "\($0.from)->\($0.to)" == link }
         packets.removeAll { link == nil || "\($0.from)->\($0.to)" == link }
         if chosen.isEmpty { output.append("nothing on its way") }
         for packet in chosen {
-            switch fate {
+            switch outcome {
             case "drop":
                 say(packet, "lost ")
             case "fail":

@@ -9,19 +9,19 @@ extension SimulatedReplica {
             persist(state, write: write)
         case .send(let request, let peer, let id):
             post(.request(request, id), to: peer, run: run)
-        case .answer(let token, let response):
+        case .respond(let token, let response):
             answer(token, response, .none)
-        case .answerFetch(let token, let fetch):
-            answerFetch(token, fetch)
-        case .answerSnapshot(let token, let id, let position, let maxBytes):
-            answerSnapshot(token, id, position, maxBytes)
+        case .respondToFetch(let token, let fetch):
+            respondToFetch(token, fetch)
+        case .respondToFetchSnapshot(let token, let id, let position, let maxBytes):
+            respondToFetchSnapshot(token, id, position, maxBytes)
         case .refuse(let token):
             refuse(token)
         case .appendLeaderChange, .appendVoters, .appendProposed, .appendFetched, .truncateLog,
             .resetLog, .loadSnapshot, .advanceLogStart, .advanceHighWatermark:
             changeLog(effect, payload)
         case .appendSnapshotChunk(let id, let position, let isLast):
-            appendPiece(of: id, at: position, isLast: isLast, payload)
+            appendChunk(of: id, at: position, isLast: isLast, payload)
         case .discardSnapshotDownload:
             download = nil
         case .startedLeading(let epoch):
@@ -36,7 +36,7 @@ extension SimulatedReplica {
         case .votersChanged(let voters):
             if voters != node?.voters.current { note(.broke("R15: told of other voters")) }
         case .recovered:
-            noteAcknowledged()
+            checkpointAcknowledged()
         case .leaderChanged, .halt:
             break
         }
@@ -65,7 +65,7 @@ extension SimulatedReplica {
         case .truncateLog(let offset):
             note(.truncated(wasLeading: leading != nil))
             disk.truncate(to: Int(offset.rawValue))
-            noteAcknowledged()
+            checkpointAcknowledged()
         case .resetLog(let id):
             note(.truncated(wasLeading: leading != nil))
             note(.movedStart(id))
@@ -97,7 +97,7 @@ extension SimulatedReplica {
     // MARK: - Serving from disk
 
     /// Whole batches from the disk, as a driver would read them.
-    private func answerFetch(_ token: RequestToken, _ answer: FetchAnswer) {
+    private func respondToFetch(_ token: RequestToken, _ answer: FetchResponsePlan) {
         var spans: [BatchSpan] = []
         var entries: [Entry] = []
         var offset = Int(answer.from.rawValue)
@@ -136,7 +136,7 @@ extension SimulatedReplica {
             .entries(entries))
     }
 
-    private func answerSnapshot(
+    private func respondToFetchSnapshot(
         _ token: RequestToken, _ id: SnapshotID, _ position: Int64, _ maxBytes: Int32
     ) {
         guard let node else { return }
@@ -148,7 +148,7 @@ extension SimulatedReplica {
             if position >= snapshot.size {
                 outcome = .positionOutOfRange
             } else {
-                let count = min(snapshot.size - position, maxPiece, Int64(maxBytes))
+                let count = min(snapshot.size - position, maxChunkBytes, Int64(maxBytes))
                 outcome = .chunk(position: position, count: count, size: snapshot.size)
                 payload = .piece(snapshot, count: count)
             }
@@ -163,7 +163,7 @@ extension SimulatedReplica {
             payload)
     }
 
-    private func appendPiece(
+    private func appendChunk(
         of id: SnapshotID, at position: Int64, isLast: Bool, _ payload: Packet.Payload
     ) {
         guard case .piece(let snapshot, let count) = payload, snapshot.id == id else {

@@ -3,7 +3,7 @@ import Raft
 
 /// A driver for one `RaftNode`, with an in-memory disk that can lose unsynced data.
 final class SimulatedReplica {
-    struct PendingAnswer {
+    struct PendingResponse {
         var to: NodeID
         var run: Int
         var id: RequestID
@@ -37,7 +37,7 @@ final class SimulatedReplica {
     private(set) var events: [ReplicaEvent] = []
     /// Pending writes of the election state.
     private(set) var electionWrites: [(state: ElectionState, write: UInt64)] = []
-    private(set) var answers: [RequestToken: PendingAnswer] = [:]
+    private(set) var answers: [RequestToken: PendingResponse] = [:]
     private(set) var effectsOfLastStep: [RaftEffect] = []
     private(set) var lastStep = MonotonicTime.zero
     /// The leader's state when it last changed the voters: it may have resigned in the same step.
@@ -58,7 +58,7 @@ final class SimulatedReplica {
     /// The most batches in a fetch response.
     var maxBatchesPerFetch = 8
     /// The most bytes in a snapshot chunk.
-    var maxPiece: Int64 = 10
+    var maxChunkBytes: Int64 = 10
     /// The process dies after so many effects of the next step.
     var effectsUntilCrash: Int?
     let nextNumber: () -> UInt64
@@ -110,12 +110,12 @@ final class SimulatedReplica {
             election: disk.election ?? (config.isDurable ? .unknown : .initial), log: log,
             acknowledged: disk.acknowledged, snapshot: disk.snapshots.last?.id,
             generator: SeededGenerator(seed: seed), now: now)
-        noteAcknowledged()
+        checkpointAcknowledged()
         step(.timePassed, now: now)
     }
 
     /// Checkpoints the durable log end, which peers may now rely on.
-    func noteAcknowledged() {
+    func checkpointAcknowledged() {
         if config.isDurable, node?.lostEnd == nil { disk.acknowledged = disk.durable }
     }
 
@@ -203,7 +203,7 @@ final class SimulatedReplica {
         switch packet.content {
         case .request(let request, let id):
             let token = newToken()
-            answers[token] = PendingAnswer(to: packet.from, run: packet.run, id: id)
+            answers[token] = PendingResponse(to: packet.from, run: packet.run, id: id)
             step(.request(request, token: token), now: now)
         case .response(let response, let id, let payload):
             guard packet.run == run else { return }
@@ -228,7 +228,7 @@ final class SimulatedReplica {
     func completeFlush(end: Offset, truncations: Int, run: Int, now: MonotonicTime) {
         guard run == self.run, let node, node.log.truncations == truncations else { return }
         disk.markDurable(to: Int(end.rawValue))
-        noteAcknowledged()
+        checkpointAcknowledged()
         step(.logDurable(end: end, truncations: truncations), now: now)
     }
 

@@ -15,7 +15,7 @@ extension Simulator {
             return
         }
         if chance(plan.lossRate) {
-            if chance(0.5) { formatAnew(victim) } else { loseTail(of: victim) }
+            if chance(0.5) { reformat(victim) } else { loseTail(of: victim) }
             return
         }
         switch Int.random(in: 0..<9, using: &generator) {
@@ -87,11 +87,11 @@ extension Simulator {
         } else {
             replica.kill()
         }
-        comeBack(replica)
+        scheduleRestart(replica)
     }
 
     /// Restarts a stopped replica after a delay.
-    func comeBack(_ replica: SimulatedReplica) {
+    func scheduleRestart(_ replica: SimulatedReplica) {
         guard starting.insert(replica.id).inserted else { return }
         pausedUntil[replica.id] = nil
         for peer in ids where peer != replica.id && chance(0.7) {
@@ -113,14 +113,14 @@ extension Simulator {
         checker.graveyard[replica.key] = replica.disk
         replica.disk = ReplicaStorage(
             directory: .random(using: &generator), bootstrapVoters: nil)
-        comeBack(replica)
+        scheduleRestart(replica)
     }
 
     /// Wipes the replica's disk and formats it with its old ids, if enough voters keep theirs.
     ///
     /// That takes longer than the check-quorum timeout. A disk formatted for a single-voter quorum would start a new
     /// cluster.
-    private func formatAnew(_ replica: SimulatedReplica) {
+    private func reformat(_ replica: SimulatedReplica) {
         guard replica.config.isDurable, replica.disk.bootstrapVoters?.count != 1,
             possibleVoters.allSatisfy({ survives($0, without: replica.id) })
         else { return }
@@ -146,7 +146,7 @@ extension Simulator {
         replica.kill()
         checker.graveyard[replica.key] = replica.disk
         replica.disk.loseTail(from: end - Int.random(in: 1...20, using: &generator))
-        comeBack(replica)
+        scheduleRestart(replica)
     }
 
     /// Every voter set that is in force, or may come into force again.

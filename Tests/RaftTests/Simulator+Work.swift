@@ -64,7 +64,7 @@ extension Simulator {
         guard let replica = ids.randomElement(using: &generator).flatMap({ replicas[$0] }),
             pausedUntil[replica.id] ?? .zero <= now
         else { return }
-        replica.maxPiece = Int64.random(in: 1...max(1, plan.snapshotSize), using: &generator)
+        replica.maxChunkBytes = Int64.random(in: 1...max(1, plan.snapshotSize), using: &generator)
         guard
             replica.beginSnapshot(
                 size: Int64.random(in: 1...plan.snapshotSize, using: &generator))

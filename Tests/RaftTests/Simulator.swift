@@ -261,16 +261,16 @@ final class Simulator {
         guard let replica = replicas[id] else { return }
         for event in replica.takeEvents() { checker.note(event, of: replica) }
         for packet in replica.takeOutbox() {
-            checker.left(packet, by: replica)
+            checker.sent(packet, by: replica)
             if case .response(let response, let id, _) = packet.content,
                 let request = requests[Asked(asking: packet.to, run: packet.run, id: id)]
             {
                 switch (request, response) {
                 case (.vote(let request), .vote(let response)):
-                    checker.answered(
+                    checker.responded(
                         request, by: replica, response, all: ids.compactMap { replicas[$0] })
                 case (.fetch(let request), .fetch(let response)):
-                    checker.answered(request, by: replica.id, response)
+                    checker.responded(request, by: replica.id, response)
                 default:
                     break
                 }
@@ -291,7 +291,7 @@ final class Simulator {
         if !replica.snapshotWrites.isEmpty, snapshotWritesUnderWay.insert(id).inserted {
             schedule(.snapshotWrite(id, run: replica.run), after: diskDelay())
         }
-        if !replica.isUp { comeBack(replica) }
+        if !replica.isUp { scheduleRestart(replica) }
         trace(replica)
         checker.check(replica, all: ids.compactMap { replicas[$0] }, now: now)
     }

@@ -122,7 +122,7 @@ struct SingleReplica {
     }
 
     /// Delivers the leader's response to this follower's last request in `effects`.
-    mutating func answer(
+    mutating func respond(
         _ effects: [RaftEffect], _ outcome: FetchResponse.Outcome
     ) throws -> [RaftEffect] {
         let (id, leader) = try #require(effects.sentFetch)
@@ -133,7 +133,7 @@ struct SingleReplica {
                         epoch: node.election.epoch, leader: leader, outcome: outcome)), to: id))
     }
 
-    mutating func answer(
+    mutating func respond(
         _ effects: [RaftEffect], snapshot outcome: FetchSnapshotResponse.Outcome
     ) throws -> [RaftEffect] {
         let (id, leader) = try #require(effects.sentFetch)
@@ -159,11 +159,11 @@ extension [RaftEffect] {
     }
 
     /// The responses, in order.
-    var answers: [RaftResponse] {
-        compactMap { if case .answer(_, let response) = $0 { response } else { nil } }
+    var responses: [RaftResponse] {
+        compactMap { if case .respond(_, let response) = $0 { response } else { nil } }
     }
 
     var fetchOutcomes: [FetchResponse.Outcome] {
-        answers.compactMap { if case .fetch(let response) = $0 { response.outcome } else { nil } }
+        responses.compactMap { if case .fetch(let response) = $0 { response.outcome } else { nil } }
     }
 }

@@ -26,7 +26,7 @@ struct SnapshotTests {
     ) throws -> (SingleReplica, [RaftEffect]) {
         var replica = SingleReplica(
             Replica.key(2), voters: try Replica.set(1, 2, 3), epoch: 3, leader: 1, log: log)
-        let effects = try replica.answer(replica.step(.timePassed), .snapshot(wanted))
+        let effects = try replica.respond(replica.step(.timePassed), .snapshot(wanted))
         #expect(replica.node.download?.snapshot == wanted)
         return (replica, effects)
     }
@@ -80,14 +80,14 @@ struct SnapshotTests {
             let effects = replica.step(fetchSnapshot(id, by: 3, token: 90))
             #expect(
                 effects.contains(
-                    .answerSnapshot(
+                    .respondToFetchSnapshot(
                         RequestToken(rawValue: 90), id, position: 7, maxBytes: 1 << 20)))
         }
         let unknown = SnapshotID(endOffset: 9, epoch: 1)
         guard
             case .fetchSnapshot(let response)? = replica.step(
                 fetchSnapshot(unknown, by: 3, token: 91)
-            ).answers.first
+            ).responses.first
         else {
             Issue.record("no answer")
             return
@@ -117,14 +117,14 @@ struct SnapshotTests {
 
     // MARK: - Fetching
 
-    @Test func snapshotIsFetchedInPiecesAndTakesThePlaceOfTheLog() throws {
+    @Test func snapshotIsFetchedInChunksAndReplacesTheLog() throws {
         var (replica, effects) = try downloader()
         #expect(position(effects) == 0)
-        effects = try replica.answer(
+        effects = try replica.respond(
             effects, snapshot: .chunk(position: 0, count: 40, size: 100))
         #expect(effects.contains(.appendSnapshotChunk(wanted, position: 0, isLast: false)))
         #expect(position(effects) == 40)
-        effects = try replica.answer(
+        effects = try replica.respond(
             effects, snapshot: .chunk(position: 40, count: 60, size: 100))
         #expect(effects.contains(.appendSnapshotChunk(wanted, position: 40, isLast: true)))
         #expect(effects.sentFetch == nil)
@@ -149,20 +149,20 @@ struct SnapshotTests {
         #expect(request.lastFetchedEpoch == 3)
     }
 
-    @Test func pieceThatFailedIsAskedForAgain() throws {
+    @Test func failedChunkIsRetried() throws {
         var (replica, effects) = try downloader()
-        effects = try replica.answer(
+        effects = try replica.respond(
             effects, snapshot: .chunk(position: 0, count: 40, size: 100))
         let (id, _) = try #require(effects.sentFetch)
         replica.step(.requestFailed(id))
         #expect(position(replica.pass(.milliseconds(100))) == 40)
     }
 
-    @Test func progressCountsAsHearingFromTheLeader() throws {
+    @Test func progressCountsAsLeaderContact() throws {
         var (replica, effects) = try downloader()
         for piece in 0..<10 as Range<Int64> {
             replica.pass(.milliseconds(900))
-            effects = try replica.answer(
+            effects = try replica.respond(
                 effects, snapshot: .chunk(position: piece, count: 1, size: 100))
         }
         #expect(replica.node.leader == 1)
@@ -171,11 +171,11 @@ struct SnapshotTests {
 
     @Test func leaderIsStillAskedWhileASnapshotIsVerified() throws {
         var (replica, effects) = try downloader()
-        effects = try replica.answer(
+        effects = try replica.respond(
             effects, snapshot: .chunk(position: 0, count: 9, size: 9))
         for _ in 0..<10 {
             effects = replica.pass(.milliseconds(600))
-            effects = try replica.answer(effects, .snapshot(wanted))
+            effects = try replica.respond(effects, .snapshot(wanted))
         }
         #expect(replica.node.leader == 1)
         effects = replica.step(.snapshotInstalled(wanted, voters: try Replica.set(1, 2, 3)))
@@ -184,24 +184,24 @@ struct SnapshotTests {
 
     @Test func anotherSnapshotOrLeaderStartsAgain() throws {
         var (replica, effects) = try downloader()
-        effects = try replica.answer(
+        effects = try replica.respond(
             effects, snapshot: .chunk(position: 0, count: 40, size: 100))
-        effects = try replica.answer(effects, snapshot: .notFound)
+        effects = try replica.respond(effects, snapshot: .notFound)
         #expect(effects.contains(.discardSnapshotDownload))
         effects = replica.pass(.milliseconds(100))
         let newer = SnapshotID(endOffset: 80, epoch: 3)
-        effects = try replica.answer(effects, .snapshot(newer))
-        effects = try replica.answer(
+        effects = try replica.respond(effects, .snapshot(newer))
+        effects = try replica.respond(
             effects, snapshot: .chunk(position: 0, count: 40, size: 100))
         let begin = BeginQuorumEpochRequest(leader: 3, epoch: 4, voter: Replica.key(2))
         effects = replica.step(
             .request(.beginQuorumEpoch(begin), token: replica.newToken()))
         #expect(effects.contains(.discardSnapshotDownload))
-        effects = try replica.answer(effects, .snapshot(newer))
+        effects = try replica.respond(effects, .snapshot(newer))
         #expect(position(effects) == 0)
     }
 
-    @Test func piecesThatDoNotFitAreNotTaken() throws {
+    @Test func mismatchedChunksAreRejected() throws {
         let bad: [FetchSnapshotResponse.Outcome] = [
             .chunk(position: 1, count: 5, size: 100), .chunk(position: 0, count: 101, size: 100),
             .chunk(position: 0, count: -1, size: 100), .chunk(position: 0, count: 5, size: -9),
@@ -209,18 +209,18 @@ struct SnapshotTests {
         ]
         for outcome in bad {
             var (replica, effects) = try downloader()
-            effects = try replica.answer(effects, snapshot: outcome)
+            effects = try replica.respond(effects, snapshot: outcome)
             #expect(effects.contains(.discardSnapshotDownload))
         }
     }
 
     @Test func snapshotThatCannotBeWrittenIsFetchedFromTheStart() throws {
         var (replica, effects) = try downloader()
-        effects = try replica.answer(
+        effects = try replica.respond(
             effects, snapshot: .chunk(position: 0, count: 9, size: 9))
         effects = replica.step(.snapshotFailed(wanted))
         #expect(effects.contains(.discardSnapshotDownload))
-        effects = try replica.answer(replica.pass(.milliseconds(100)), .snapshot(wanted))
+        effects = try replica.respond(replica.pass(.milliseconds(100)), .snapshot(wanted))
         #expect(position(effects) == 0)
     }
 
@@ -228,10 +228,10 @@ struct SnapshotTests {
         var replica = SingleReplica(
             Replica.key(2), voters: try Replica.set(1, 2, 3), epoch: 3, leader: 1,
             log: try Replica.log(1, 1, 3))
-        var effects = try replica.answer(
+        var effects = try replica.respond(
             replica.step(.timePassed), .records([], highWatermark: 3, logStartOffset: 0))
         let old = SnapshotID(endOffset: 3, epoch: 3)
-        effects = try replica.answer(effects, .snapshot(old))
+        effects = try replica.respond(effects, .snapshot(old))
         #expect(replica.node.download == nil)
         for case .resetLog in replica.step(.snapshotInstalled(old, voters: nil)) {
             Issue.record("committed records dropped")
@@ -242,12 +242,12 @@ struct SnapshotTests {
     /// Records that a later leader counts on meanwhile must stay.
     @Test func logThatReachedTheSnapshotMeanwhileIsKept() throws {
         var (replica, effects) = try downloader()
-        effects = try replica.answer(
+        effects = try replica.respond(
             effects, snapshot: .chunk(position: 0, count: 9, size: 9))
         let begin = BeginQuorumEpochRequest(leader: 3, epoch: 4, voter: Replica.key(2))
         effects = replica.step(
             .request(.beginQuorumEpoch(begin), token: replica.newToken()))
-        effects = try replica.answer(
+        effects = try replica.respond(
             effects,
             .records(
                 [
@@ -264,7 +264,7 @@ struct SnapshotTests {
     @Test func reportFromBeforeTheResetIsIgnored() throws {
         var (replica, effects) = try downloader(log: Replica.log(1, 1))
         let truncations = replica.node.log.truncations
-        effects = try replica.answer(
+        effects = try replica.respond(
             effects, snapshot: .chunk(position: 0, count: 9, size: 9))
         replica.step(.snapshotInstalled(wanted, voters: try Replica.set(1, 2, 3)))
         replica.step(.logDurable(end: 2, truncations: truncations))

@@ -50,7 +50,7 @@ struct TransferTests {
         #expect(outcome(replica.fetch(by: Replica.key(3), at: 1)) == .handedOver(to: 3))
     }
 
-    @Test func leaderGoesOnWhenTheSuccessorStaysBehind() throws {
+    @Test func leaderRemainsWhenTheSuccessorLags() throws {
         var replica = try leader()
         replica.step(.transfer(to: 3, token))
         #expect(replica.node.nextDeadline <= replica.now + .seconds(1))
@@ -87,7 +87,7 @@ struct TransferTests {
     @Test func successorCampaignsAtOnce() throws {
         var replica = SingleReplica(
             Replica.key(3), voters: try Replica.set(1, 2, 3), epoch: 1, leader: 1)
-        _ = try replica.answer(
+        _ = try replica.respond(
             replica.step(.timePassed), .records([], highWatermark: nil, logStartOffset: 0))
         let end = EndQuorumEpochRequest(leader: 1, epoch: 1, preferredSuccessors: [3, 2])
         let effects = replica.step(

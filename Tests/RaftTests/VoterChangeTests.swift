@@ -252,7 +252,7 @@ struct VoterChangeTests {
         var replica = SingleReplica(Replica.key(2), voters: set, epoch: 1, leader: 1)
         let smaller = try Replica.set(1, 3)
         var effects = replica.step(.timePassed)
-        effects = try replica.answer(
+        effects = try replica.respond(
             effects,
             .records(
                 [
@@ -265,7 +265,7 @@ struct VoterChangeTests {
         let begin = BeginQuorumEpochRequest(leader: 3, epoch: 2, voter: Replica.key(2))
         effects = replica.step(
             .request(.beginQuorumEpoch(begin), token: replica.newToken()))
-        effects = try replica.answer(effects, .diverging(EpochEnd(epoch: 1, endOffset: 1)))
+        effects = try replica.respond(effects, .diverging(EpochEnd(epoch: 1, endOffset: 1)))
         #expect(effects.contains(.truncateLog(to: 1)))
         #expect(effects.contains(.votersChanged(set)))
         #expect(replica.node.isVoter)
@@ -277,7 +277,7 @@ struct VoterChangeTests {
             candidate: Replica.key(1), epoch: 3, lastEpoch: 2, endOffset: 10, isPreVote: false,
             voter: Replica.key(2))
         func isGranted(_ effects: [RaftEffect]) -> Bool? {
-            for case .vote(let response) in effects.answers { return response.isGranted }
+            for case .vote(let response) in effects.responses { return response.isGranted }
             return nil
         }
         var effects = replica.step(.request(.vote(request), token: replica.newToken()))

@@ -44,7 +44,7 @@ private func checksum(_ bytes: [UInt8]) -> UInt32 {
     }
 }
 
-@Test func crcOfTheWholeDoesNotDependOnHowItIsCut() {
+@Test func crcDoesNotDependOnHowInputIsSplit() {
     var generator = SeededGenerator(seed: 2)
     let bytes = (0..<30_000).map { _ in UInt8.random(in: 0...255, using: &generator) }
     bytes.withUnsafeBytes { bytes in
@@ -58,12 +58,12 @@ private func checksum(_ bytes: [UInt8]) -> UInt32 {
 }
 
 @Test(arguments: [0, 1, 195, 4_096, 131_071, 1 << 20])
-func aBatchKeepsARightChecksumWhenItIsNumberedAgainAndAgain(valueBytes: Int) throws {
+func settingProducerStateRepeatedlyKeepsTheChecksumValid(valueBytes: Int) throws {
     var builder = RecordBatchBuilder()
     builder.append(key: nil, value: ByteBuffer(repeating: 7, count: valueBytes), timestamp: 5)
     var batch = builder.finish(baseOffset: 0, compression: .none)
     for sequence in [0, 1, Int32.max] {
-        RecordBatches.number(
+        RecordBatches.setProducerState(
             &batch, producerID: 4_711, producerEpoch: 3, baseSequence: sequence,
             isTransactional: sequence == 1)
         let header = try RecordBatchHeader(batch, at: 0)

@@ -28,7 +28,7 @@ private func batch(
 }
 
 private func applied(
-    _ rules: AppendRules, to buffer: ByteBuffer
+    _ rules: BatchValidator, to buffer: ByteBuffer
 ) -> Result<(batches: ByteBuffer, headers: [RecordBatchHeader]), RecordError> {
     do throws(RecordError) {
         return .success(try rules.apply(to: buffer))
@@ -37,7 +37,7 @@ private func applied(
     }
 }
 
-private func refusal(_ rules: AppendRules, of buffer: ByteBuffer) -> RecordError? {
+private func refusal(_ rules: BatchValidator, of buffer: ByteBuffer) -> RecordError? {
     guard case .failure(let error) = applied(rules, to: buffer) else { return nil }
     return error
 }
@@ -61,7 +61,7 @@ private func refusal(_ rules: AppendRules, of buffer: ByteBuffer) -> RecordError
     #expect(validationError(mixed) == nil)
 }
 
-@Test func compressionThatDoesNotPayIsLeftOut() throws {
+@Test func compressionIsSkippedIfItSavesNothing() throws {
     for codec in codecs {
         var builder = RecordBatchBuilder()
         builder.append(key: nil, value: [1, 2, 3], timestamp: 1)
@@ -79,29 +79,31 @@ private func refusal(_ rules: AppendRules, of buffer: ByteBuffer) -> RecordError
     }
 }
 
-@Test(arguments: codecs) func flawsInsideCompressedRecordsAreFound(codec: Compression) throws {
+@Test(arguments: codecs) func invalidRecordsInsideCompressedBatchesAreFound(codec: Compression)
+    throws
+{
     /// The records of a good batch with one byte changed, compressed again.
-    func spoiled(at index: Int, _ value: UInt8, appending extra: [UInt8] = []) -> ByteBuffer {
+    func corrupted(at index: Int, _ value: UInt8, appending extra: [UInt8] = []) -> ByteBuffer {
         var plain = batch(.none)
         plain.setInteger(value, at: 61 + index)
         plain.writeBytes(extra)
-        var spoiled = plain.getSlice(at: 0, length: 61) ?? plain
+        var corrupted = plain.getSlice(at: 0, length: 61) ?? plain
         plain.withUnsafeReadableBytes {
-            codec.compress(UnsafeRawBufferPointer(rebasing: $0[61...]), into: &spoiled)
+            codec.compress(UnsafeRawBufferPointer(rebasing: $0[61...]), into: &corrupted)
         }
-        spoiled.setInteger(Int32(spoiled.readableBytes - 12), at: 8)
-        return patched(spoiled, UInt16(codec.rawValue), at: 21)
+        corrupted.setInteger(Int32(corrupted.readableBytes - 12), at: 8)
+        return patched(corrupted, UInt16(codec.rawValue), at: 21)
     }
     let plain = batch(.none)
     let first = try #require(plain.getInteger(at: 61, as: UInt8.self))
     #expect(first >= 0x80)  // Its length takes two bytes: length, attributes, timestamp, offset.
-    #expect(validationError(spoiled(at: 0, first)) == nil)
+    #expect(validationError(corrupted(at: 0, first)) == nil)
     #expect(
-        validationError(spoiled(at: 4, 2))
+        validationError(corrupted(at: 4, 2))
             == .invalidRecord(index: 0, "its offset delta does not match its index"))
-    #expect(validationError(spoiled(at: 1, 0x7f))?.code == .invalidRecord)
+    #expect(validationError(corrupted(at: 1, 0x7f))?.code == .invalidRecord)
     #expect(
-        validationError(spoiled(at: 0, first, appending: [0]))
+        validationError(corrupted(at: 0, first, appending: [0]))
             == .invalidHeader("bytes follow the last record"))
     let good = batch(codec)
     #expect(validationError(patched(good, Int32(99), at: 57))?.code == .invalidRecord)
@@ -114,7 +116,8 @@ private func refusal(_ rules: AppendRules, of buffer: ByteBuffer) -> RecordError
 ) throws {
     let good = batch(codec)
     #expect(
-        try AppendRules(maxBatchBytes: 1 << 20).apply(to: patched(good, Int64(-1), at: 35)).batches
+        try BatchValidator(maxBatchBytes: 1 << 20).apply(to: patched(good, Int64(-1), at: 35))
+            .batches
             == good)
 }
 
@@ -122,7 +125,7 @@ private func refusal(_ rules: AppendRules, of buffer: ByteBuffer) -> RecordError
     let plain = batch(.none)
     let size = plain.readableBytes - 61
     let one = batch(codec)
-    var rules = AppendRules(maxBatchBytes: 1 << 20, maxDecompressedBytes: size)
+    var rules = BatchValidator(maxBatchBytes: 1 << 20, maxDecompressedBytes: size)
     #expect(refusal(rules, of: one) == nil)
     // The batches of a request share the limit.
     var two = one
@@ -141,7 +144,7 @@ func theTopicsCodecReplacesTheProducers(codec: Compression) throws {
         var sent = batch(codec)
         sent.writeImmutableBuffer(batch(records: 60, target, seed: 2))
         sent.writeImmutableBuffer(batch(records: 70, .none, seed: 3))
-        let rules = AppendRules(maxBatchBytes: 1 << 20, compression: target)
+        let rules = BatchValidator(maxBatchBytes: 1 << 20, compression: target)
         let (stored, headers) = try applied(rules, to: sent).get()
         #expect(headers.map(\.compression) == [target, target, target])
         #expect(headers.map(\.recordCount) == [100, 60, 70])
@@ -151,12 +154,12 @@ func theTopicsCodecReplacesTheProducers(codec: Compression) throws {
         let again = try applied(rules, to: stored).get()
         #expect(again.batches == stored)
     }
-    let kept = AppendRules(maxBatchBytes: 1 << 20)
+    let kept = BatchValidator(maxBatchBytes: 1 << 20)
     #expect(try applied(kept, to: batch(codec)).get().batches == batch(codec))
 }
 
 @Test func aBatchMayBecomeTooLargeByTheTopicsCodec() {
-    let rules = AppendRules(maxBatchBytes: 5_000, compression: Compression.none)
+    let rules = BatchValidator(maxBatchBytes: 5_000, compression: Compression.none)
     guard case .tooLarge(let bytes, limit: 5_000)? = refusal(rules, of: batch(.zstd)) else {
         Issue.record("accepted")
         return
@@ -164,9 +167,10 @@ func theTopicsCodecReplacesTheProducers(codec: Compression) throws {
     #expect(bytes > 5_000)
 }
 
-@Test func appendTimeTakesThePlaceOfAllTimestamps() throws {
+@Test func logAppendTimeReplacesAllTimestamps() throws {
     for codec in Compression.allCases {
-        let rules = AppendRules(maxBatchBytes: 1 << 20, timestamps: .append(at: 1_800_000_000_000))
+        let rules = BatchValidator(
+            maxBatchBytes: 1 << 20, timestamps: .append(at: 1_800_000_000_000))
         let (stored, headers) = try applied(rules, to: batch(codec)).get()
         #expect(headers.map(\.timestampType) == [.logAppendTime])
         #expect(try RecordBatches.headers(of: stored) == headers)
@@ -176,8 +180,8 @@ func theTopicsCodecReplacesTheProducers(codec: Compression) throws {
 
 @Test func timestampsOutsideTheTopicsRangeAreRefused() {
     for codec in Compression.allCases {
-        func rules(_ range: ClosedRange<Int64>) -> AppendRules {
-            AppendRules(maxBatchBytes: 1 << 20, timestamps: .create(range))
+        func rules(_ range: ClosedRange<Int64>) -> BatchValidator {
+            BatchValidator(maxBatchBytes: 1 << 20, timestamps: .create(range))
         }
         #expect(refusal(rules(1_699_999_999_500...1_700_000_000_500), of: batch(codec)) == nil)
         #expect(refusal(rules(0...1_700_000_000_000), of: batch(codec))?.code == .invalidTimestamp)
@@ -186,7 +190,7 @@ func theTopicsCodecReplacesTheProducers(codec: Compression) throws {
     }
     var builder = RecordBatchBuilder()
     builder.append(key: nil, value: [1], timestamp: -1)
-    let untimed = AppendRules(maxBatchBytes: 1 << 20, timestamps: .create(5...6))
+    let untimed = BatchValidator(maxBatchBytes: 1 << 20, timestamps: .create(5...6))
     #expect(refusal(untimed, of: builder.finish()) == nil)
 }
 
@@ -234,7 +238,7 @@ func mutatedCompressedBatchesAreRefusedOrReadButNeverCrash(codec: Compression, s
 }
 
 @Test(arguments: codecs)
-func noDeleteHorizonMakesABatchLargerThanReadersTake(codec: Compression) throws {
+func aDeleteHorizonNeverExceedsTheDecompressionLimit(codec: Compression) throws {
     var builder = RecordBatchBuilder()
     for number in 0..<100 {
         builder.append(key: ByteBuffer(string: "\(number)"), value: nil, timestamp: 1_000)
@@ -269,7 +273,7 @@ func noDeleteHorizonMakesABatchLargerThanReadersTake(codec: Compression) throws 
     #expect(new.baseTimestamp == header.baseTimestamp)
 }
 
-@Test(arguments: codecs) func allRecordsThatATopicDoesNotTakeAreNamed(codec: Compression) throws {
+@Test(arguments: codecs) func allRejectedRecordsAreReported(codec: Compression) throws {
     var builder = RecordBatchBuilder()
     for index in 0..<6 {
         builder.append(
@@ -277,11 +281,11 @@ func noDeleteHorizonMakesABatchLargerThanReadersTake(codec: Compression) throws 
             timestamp: 1_700_000_000_000 + Int64(index))
     }
     let batch = builder.finish(compression: codec)
-    let keyed = AppendRules(maxBatchBytes: 1 << 20, needsKeys: true)
+    let keyed = BatchValidator(maxBatchBytes: 1 << 20, requiresKeys: true)
     #expect(refusal(keyed, of: batch)?.records == [1, 3, 5])
     #expect(refusal(keyed, of: batch)?.code == .invalidRecord)
-    let early = AppendRules(
-        maxBatchBytes: 1 << 20, timestamps: .create(0...1_700_000_000_003), needsKeys: false)
+    let early = BatchValidator(
+        maxBatchBytes: 1 << 20, timestamps: .create(0...1_700_000_000_003), requiresKeys: false)
     #expect(refusal(early, of: batch)?.records == [4, 5])
     #expect(refusal(early, of: batch)?.code == .invalidTimestamp)
 }

@@ -38,7 +38,7 @@ private func sample(_ count: Int, seed: UInt64) -> ByteBuffer {
     return buffer.getSlice(at: 0, length: count) ?? buffer
 }
 
-@Test(arguments: codecs) func whatIsCompressedComesBack(codec: Compression) throws {
+@Test(arguments: codecs) func compressionRoundTrips(codec: Compression) throws {
     for count in [0, 1, 100, 4_095, 4_096, 32_768, 32_769, 65_536, 300_000, 1 << 20] {
         let bytes = sample(count, seed: UInt64(count))
         #expect(try decompressed(compressed(bytes, codec), codec) == bytes, "\(count) bytes")
@@ -70,7 +70,7 @@ private func sample(_ count: Int, seed: UInt64) -> ByteBuffer {
     #expect(error(joined, codec, limit: 1 << 20) == .decompressedTooLarge(limit: 1 << 20))
 }
 
-@Test(arguments: codecs) func streamsOneAfterTheOtherAreRead(codec: Compression) throws {
+@Test(arguments: codecs) func concatenatedStreamsAreRead(codec: Compression) throws {
     var both = compressed(ByteBuffer(string: "one "), codec)
     both.writeImmutableBuffer(compressed(ByteBuffer(string: "two"), codec))
     #expect(try decompressed(both, codec) == ByteBuffer(string: "one two"))
@@ -93,7 +93,7 @@ private func sample(_ count: Int, seed: UInt64) -> ByteBuffer {
 }
 
 @Test(arguments: codecs, 0..<10)
-func damagedStreamsAreRefusedOrReadButNeverCrash(codec: Compression, seed: UInt64) {
+func corruptStreamsNeverCrash(codec: Compression, seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     let whole = compressed(sample(5_000, seed: seed), codec)
     for _ in 0..<300 {
@@ -125,7 +125,7 @@ func damagedStreamsAreRefusedOrReadButNeverCrash(codec: Compression, seed: UInt6
     #expect(error(later, .snappy)?.code == .invalidRecord)
 }
 
-@Test func zstdFramesMayKeepTheirSizeToThemselves() throws {
+@Test func zstdFramesMayOmitTheirContentSize() throws {
     // A frame header without a content size and with a window of 128 MB, then zero blocks of 128 KB
     // that repeat one byte; the last one says that it is.
     func frame(blocks: Int) -> ByteBuffer {

@@ -97,7 +97,7 @@ import Testing
         }
         for codec in Compression.allCases { try write(batch(codec), codec.name) }
         try write(batch(.zstd, isTransactional: true), "transactional")
-        let rules = AppendRules(
+        let rules = BatchValidator(
             maxBatchBytes: 1 << 20, timestamps: .append(at: 1_800_000_000_000))
         try write(try rules.apply(to: batch(.lz4)).batches, "append-time")
         let control = TransactionMarker(.commit, coordinatorEpoch: 9).batch(

@@ -19,7 +19,7 @@ private func sample(records: Int = 3) -> ByteBuffer {
     return builder.finish(baseOffset: 100, leaderEpoch: 7)
 }
 
-@Test func readerGivesBackWhatTheBuilderTook() throws {
+@Test func builtRecordsRoundTrip() throws {
     let batch = sample()
     let header = try RecordBatchHeader(batch, at: 0)
     #expect(header.baseOffset == 100)
@@ -127,7 +127,7 @@ private func sample(records: Int = 3) -> ByteBuffer {
     #expect(header.leaderEpoch == 12)
 }
 
-@Test func eachKindOfBadBatchIsRefusedUnderItsOwnName() {
+@Test func eachKindOfInvalidBatchHasItsOwnError() {
     let batch = sample()
     #expect(validationError(ByteBuffer()) == .noBatches)
     #expect(validationError(batch, limit: 80)?.code == .messageTooLarge)

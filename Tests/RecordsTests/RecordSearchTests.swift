@@ -42,7 +42,7 @@ import Testing
         let header = try RecordBatchHeader(batch, at: 0)
         guard batch.withUnsafeReadableBytes({ filter.mayMatch(header, $0) }) else { return [] }
         var search = RecordSearch(filter, maxHits: 100, maxHitBytes: 1_000)
-        _ = try search.look(through: batch, at: 0..<100, leavingOut: AbortedRecords())
+        _ = try search.scan(through: batch, at: 0..<100, leavingOut: AbortedRecords())
         return search.hits.map(\.record.offset.rawValue)
     }
 
@@ -100,11 +100,11 @@ import Testing
     }
 
     @Test(arguments: ["a..b", "a.", "a[", "a[x]", "a[-1]", "a[0]b", #"["a"#, "a[99999999999]"])
-    func whatIsNoPathIsRefused(_ path: String) {
+    func anInvalidPathIsRejected(_ path: String) {
         #expect(throws: Failure.self) { try JSONCondition(path: path, value: nil) }
     }
 
-    @Test func valuesThatAreDeepOrCutOffAreOnlyNotFound() throws {
+    @Test func deepOrTruncatedValuesDoNotMatch() throws {
         let deep = String(repeating: "[", count: 200_000)
         #expect(try !matches(#"{"x":\#(deep),"a":1}"#, "a"))
         #expect(try matches(#"{"x":\#(deep)\#(deep.replacing("[", with: "]")),"a":1}"#, "a"))
@@ -116,15 +116,15 @@ import Testing
 
     @Test func aSearchStopsAtItsLastHitAndKeepsToItsOffsets() throws {
         var search = RecordSearch(RecordFilter(), maxHits: 2, maxHitBytes: 1_000)
-        #expect(try search.look(through: batch(), at: 11..<99, leavingOut: .init()) == 13)
+        #expect(try search.scan(through: batch(), at: 11..<99, leavingOut: .init()) == 13)
         #expect(search.isFull && search.hits.map(\.record.offset) == [11, 12])
     }
 
-    @Test func largeRecordsAreCutBetweenTwoCharacters() throws {
+    @Test func largeRecordsAreTruncatedAtACharacterBoundary() throws {
         var search = RecordSearch(RecordFilter(), maxHits: 9, maxHitBytes: 5)
-        _ = try search.look(
+        _ = try search.scan(
             through: batch(value: ByteBuffer(string: "äöüß")), at: 0..<1, leavingOut: .init())
-        _ = try search.look(through: batch(), at: 13..<14, leavingOut: .init())
+        _ = try search.scan(through: batch(), at: 13..<14, leavingOut: .init())
         #expect(search.hits.map(\.isTruncated) == [true, true])
         #expect(search.hits.map(\.valueBytes) == [8, nil])
         #expect(search.hits.first?.record.value == ByteBuffer(string: "äö"))
@@ -133,18 +133,18 @@ import Testing
 
     @Test func allPartsOfAHitShareOneLimit() throws {
         var search = RecordSearch(RecordFilter(), maxHits: 1, maxHitBytes: 42)
-        _ = try search.look(through: batch(), at: 0..<99, leavingOut: .init())
+        _ = try search.scan(through: batch(), at: 0..<99, leavingOut: .init())
         let record = try #require(search.hits.first?.record)
         let parts = [record.key, record.value] + record.headers.map(\.value)
         #expect(parts.map { $0?.readableBytes } == [2, 20, 17])
     }
 
-    @Test func aHitThatWouldMakeTheAnswerTooLargeIsLeftForTheNext() throws {
+    @Test func aHitThatExceedsTheResponseLimitIsDeferred() throws {
         let value = ByteBuffer(repeating: 0, count: 3 << 20)
         var batches = batch(value: value)
         batches.writeImmutableBuffer(batch(value: value, at: 1))
         var search = RecordSearch(RecordFilter(), maxHits: 9, maxHitBytes: 8 << 20)
-        #expect(try search.look(through: batches, at: 0..<2, leavingOut: .init()) == 1)
+        #expect(try search.scan(through: batches, at: 0..<2, leavingOut: .init()) == 1)
         #expect(search.isFull && search.hits.count == 1)
     }
 
@@ -159,18 +159,18 @@ import Testing
         var aborted = AbortedRecords()
         aborted.add(producerID: 7, from: 0, to: 1)
         var search = RecordSearch(RecordFilter(), maxHits: 9, maxHitBytes: 9)
-        _ = try search.look(through: batches, at: 0..<3, leavingOut: aborted)
+        _ = try search.scan(through: batches, at: 0..<3, leavingOut: aborted)
         #expect(search.hits.map(\.record.offset) == [2])
     }
 
-    @Test func oneLookUnpacksOnlySoMuch() throws {
+    @Test func decompressionPerScanIsBounded() throws {
         var batches = ByteBuffer()
         for offset: Offset in [0, 1, 2] {
             batches.writeImmutableBuffer(
                 batch(value: ByteBuffer(repeating: 0, count: 5 << 20), at: offset, .zstd))
         }
         var search = RecordSearch(RecordFilter(), maxHits: 9, maxHitBytes: 9)
-        #expect(try search.look(through: batches, at: 0..<3, leavingOut: .init()) == 2)
+        #expect(try search.scan(through: batches, at: 0..<3, leavingOut: .init()) == 2)
     }
 
     @Test(arguments: Compression.allCases)
@@ -186,7 +186,7 @@ import Testing
             }
             var search = RecordSearch(
                 round.isMultiple(of: 2) ? filter : RecordFilter(), maxHits: 9, maxHitBytes: 9)
-            _ = try? search.look(through: bytes, at: 0..<Offset.max, leavingOut: .init())
+            _ = try? search.scan(through: bytes, at: 0..<Offset.max, leavingOut: .init())
         }
     }
 }

@@ -5,13 +5,13 @@ import Testing
 struct DiskLossTests {
     private typealias Directory = DiskFailure.Directory
 
-    @Test func brokerGoesOnWhileItHasWhatItNeeds() {
+    @Test func brokerContinuesWhileRequiredDirectoriesAreOnline() {
         let good = Directory(hasFailed: false, isRequired: false)
         let failed = Directory(hasFailed: true, isRequired: false)
         let needed = Directory(hasFailed: false, isRequired: true)
         let neededAndFailed = Directory(hasFailed: true, isRequired: true)
-        #expect(DiskFailure([good, failed]) == .brokerGoesOn)
-        #expect(DiskFailure([needed, failed]) == .brokerGoesOn)
+        #expect(DiskFailure([good, failed]) == .brokerContinues)
+        #expect(DiskFailure([needed, failed]) == .brokerContinues)
         #expect(DiskFailure([good, neededAndFailed]) == .brokerStops)
         #expect(DiskFailure([failed, failed]) == .brokerStops)
         #expect(DiskFailure([neededAndFailed]) == .brokerStops)

@@ -27,7 +27,7 @@ private final class FollowerHarness {
     }
 
     func receive(
-        _ content: PartitionFollower.Answer.Content, at offset: Offset? = nil,
+        _ content: PartitionFollower.Response.Content, at offset: Offset? = nil,
         epoch: LeaderEpoch? = nil, lastFetched: LeaderEpoch? = nil, highWatermark: Offset = 0,
         logStart: Offset = 0
     ) -> PartitionFollower.Action {
@@ -43,7 +43,7 @@ private final class FollowerHarness {
     }
 
     func batches(_ base: Offset, _ end: Offset, _ epoch: LeaderEpoch, to last: LeaderEpoch? = nil)
-        -> PartitionFollower.Answer.Content
+        -> PartitionFollower.Response.Content
     {
         .batches(
             .init(baseOffset: base, endOffset: end, firstEpoch: epoch, lastEpoch: last ?? epoch))
@@ -61,7 +61,7 @@ private final class FollowerHarness {
         follower.checkInvariants()
     }
 
-    func diverging(_ epoch: LeaderEpoch, _ end: Offset) -> PartitionFollower.Answer.Content {
+    func diverging(_ epoch: LeaderEpoch, _ end: Offset) -> PartitionFollower.Response.Content {
         .diverging(EpochEnd(epoch: epoch, endOffset: end))
     }
 }
@@ -100,7 +100,7 @@ struct FollowerTests {
     }
 
     @Test("L9: the suffix of an epoch that ended earlier on the leader is truncated")
-    func aDivergingSuffixOfACommonEpochIsCutAtTheLeadersEnd() {
+    func aDivergingSuffixIsTruncatedAtTheLeadersEnd() {
         let harness = FollowerHarness(epochs: [(4, 0), (5, 3)], logEnd: 9, highWatermark: 3)
         #expect(harness.receive(harness.diverging(5, 6)) == .truncate(to: 6))
         harness.truncate(to: 6)
@@ -109,7 +109,7 @@ struct FollowerTests {
     }
 
     @Test("L10: an epoch unknown to the leader is truncated, then the previous one is compared")
-    func anEpochTheLeaderLacksIsCutInSteps() {
+    func anEpochTheLeaderLacksIsTruncatedInSteps() {
         // The leader lacks epoch 6. Its epoch 5 ends at 4, and the follower's at 6.
         let harness = FollowerHarness(epochs: [(3, 0), (5, 2), (6, 6)], logEnd: 9)
         #expect(harness.receive(harness.diverging(5, 4)) == .truncate(to: 4))
@@ -119,7 +119,7 @@ struct FollowerTests {
     }
 
     @Test("L10: an empty epoch is truncated too, or the logs would never converge")
-    func anEmptyEpochIsCut() {
+    func anEmptyEpochIsTruncated() {
         let harness = FollowerHarness(epochs: [(3, 0), (5, 4)], logEnd: 4)
         #expect(harness.follower.position.lastFetchedEpoch == 5)
         #expect(harness.receive(harness.diverging(3, 4)) == .truncate(to: 4))
@@ -128,7 +128,7 @@ struct FollowerTests {
     }
 
     @Test("P8: a diverging response moves neither HW nor log start")
-    func aDivergingAnswerMovesNothingElse() {
+    func aDivergingResponseMovesNothingElse() {
         let harness = FollowerHarness(epochs: [(4, 0)], logEnd: 9, highWatermark: 2)
         #expect(
             harness.receive(harness.diverging(4, 6), highWatermark: 6, logStart: 5)
@@ -138,7 +138,7 @@ struct FollowerTests {
     }
 
     @Test("P9, L21: a late or repeated response is ignored")
-    func onlyTheAnswerToTheCurrentQuestionCounts() {
+    func onlyTheResponseToTheCurrentFetchCounts() {
         let harness = FollowerHarness(epochs: [(9, 0)], logEnd: 5)
         #expect(harness.receive(harness.batches(5, 8, 9)) == .append)
         harness.append(to: 8, epoch: 9)
@@ -192,7 +192,7 @@ struct FollowerTests {
         follower.restarted(at: 40, durableEnd: 40)
         func receive(_ base: Offset, _ end: Offset) -> PartitionFollower.Action {
             follower.received(
-                PartitionFollower.Answer(
+                PartitionFollower.Response(
                     leaderEpoch: 9, fetchOffset: follower.logEndOffset,
                     lastFetchedEpoch: follower.lastEpoch, highWatermark: 50, logStartOffset: 40,
                     content: .batches(
@@ -230,14 +230,14 @@ struct FollowerTests {
         #expect(follower.committedRecordsLost(by: .append) == nil)
     }
 
-    @Test func aLogWithNothingInCommonStartsAnewAtItsOwnStart() {
+    @Test func aLogWithNothingInCommonRestartsAtItsOwnStart() {
         let harness = FollowerHarness(epochs: [(7, 0)], logEnd: 5)
         #expect(harness.receive(harness.diverging(6, 3)) == .restart(at: 0))
     }
 }
 
 @Suite("Leader's response to a fetch")
-struct FetchVerdictTests {
+struct FollowerFetchDecisionTests {
     private func leader() -> LeaderHarness {
         // Epochs 4 from 0, 5 from 10, nothing of 6, 7 from 20.
         let harness = LeaderHarness(epoch: 7, logEnd: 20)

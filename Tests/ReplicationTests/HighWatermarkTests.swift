@@ -43,7 +43,7 @@ struct HighWatermarkTests {
     }
 
     @Test("P5: does not advance below min ISR, whatever the ELR")
-    func standsStillBelowTheMinimumISR() {
+    func doesNotAdvanceBelowMinISR() {
         let leader = LeaderHarness(isr: [1], elr: [2])
         #expect(leader.write(to: 5) == [])
         #expect(leader.metadata(isr: [1, 2]) == [])

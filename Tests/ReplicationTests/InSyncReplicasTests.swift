@@ -32,26 +32,26 @@ struct InSyncReplicasTests {
     }
 
     @Test("L6: an idle follower's lag starts at its last contact, not at its last fetch")
-    func whoIsHeardOfWhileNothingIsNewIsCaughtUp() {
+    func anIdleFollowerInContactIsCaughtUp() {
         let leader = LeaderHarness()
         #expect(leader.fetch(by: 2, at: 0).effects == [])
         #expect(leader.fetch(by: 3, at: 0).effects == [])
         #expect(leader.wait(.seconds(3600)) == [])
-        leader.lastHeard = [2: leader.now, 3: leader.now - .seconds(4)]
+        leader.lastContact = [2: leader.now, 3: leader.now - .seconds(4)]
         #expect(leader.write(to: 5) == [])
         #expect(leader.wait(.seconds(6)) == [])
         #expect(leader.fetch(by: 2, at: 5).effects == [])
         #expect(leader.wait(.nanoseconds(1)) == [leader.proposal([1, 2])])
     }
 
-    @Test func whoIsHeardOfButDoesNotCatchUpLeavesAllTheSame() {
+    @Test func aLaggingFollowerInContactStillLeaves() {
         let leader = LeaderHarness()
         #expect(leader.fetch(by: 2, at: 0).effects == [])
         #expect(leader.fetch(by: 3, at: 0).effects == [])
         #expect(leader.write(to: 1) == [])
         for end in 2...10 {
             #expect(leader.wait(.seconds(1)) == [])
-            leader.lastHeard = [2: leader.now, 3: leader.now]
+            leader.lastContact = [2: leader.now, 3: leader.now]
             #expect(leader.write(to: Offset(Int64(end))) == [])
             #expect(leader.fetch(by: 2, at: Offset(Int64(end))).effects == [])
         }
@@ -141,7 +141,7 @@ struct InSyncReplicasTests {
     }
 
     @Test("P11: a replica removed by the controller rejoins only with new progress")
-    func whoIsRemovedIsHeardFromAnew() {
+    func aRemovedReplicaLosesItsProgress() {
         let leader = LeaderHarness()
         #expect(leader.write(to: 5) == [])
         #expect(leader.fetch(by: 3, at: 5).effects == [])
@@ -155,7 +155,7 @@ struct InSyncReplicasTests {
 
     @Test(
         "L7, B2: a crashed follower's new incarnation does not inherit its progress")
-    func aNewIncarnationIsMeasuredAnew() {
+    func aNewIncarnationStartsWithoutProgress() {
         let leader = LeaderHarness(isr: [1, 2])
         #expect(leader.write(to: 5) == [])
         #expect(leader.fetch(by: 3, at: 5).effects == [leader.proposal([1, 2, 3])])
@@ -235,14 +235,14 @@ struct InSyncReplicasTests {
     // MARK: One change in flight
 
     @Test("L13: during an unacknowledged expansion, the new member has all committed records")
-    func unansweredGrowthKeepsCounting() {
+    func anUnsettledExpansionKeepsCounting() {
         let leader = LeaderHarness(isr: [1, 2])
         #expect(leader.fetch(by: 3, at: 0).effects == [leader.proposal([1, 2, 3])])
         #expect(leader.write(to: 5) == [])
         #expect(leader.fetch(by: 2, at: 5).effects == [])
         #expect(leader.settled(1, .unknown) == [])
         #expect(leader.leader.highWatermark == 0)
-        #expect(leader.leader.awaitedReplicas == [1, 2, 3])
+        #expect(leader.leader.maximalISR == [1, 2, 3])
         #expect(leader.metadata(isr: [1, 2, 3]) == [])
         #expect(leader.fetch(by: 3, at: 5).effects == [.advanceHighWatermark(to: 5)])
     }
@@ -263,13 +263,13 @@ struct InSyncReplicasTests {
         #expect(leader.write(to: 5) == [])
         #expect(leader.fetch(by: 2, at: 5).effects == [])
         #expect(leader.settled(1, .outdated) == [])
-        #expect(leader.leader.awaitedReplicas == [1, 2, 3])
+        #expect(leader.leader.maximalISR == [1, 2, 3])
         #expect(leader.broker(3, active: false) == [])
         #expect(leader.metadata(isr: [1, 2]) == [.advanceHighWatermark(to: 5)])
     }
 
     @Test("B12: applied, response lost: metadata settles it, and a late response is ignored")
-    func aLostAnswerIsLearntFromMetadata() {
+    func aLostResponseIsSettledByMetadata() {
         let leader = LeaderHarness(isr: [1, 2])
         #expect(leader.fetch(by: 3, at: 0).effects == [leader.proposal([1, 2, 3])])
         #expect(leader.settled(1, .unknown) == [])
@@ -282,7 +282,7 @@ struct InSyncReplicasTests {
         #expect(leader.accepted(1, isr: [1, 2, 3], partitionEpoch: 11) == [])
         #expect(leader.leader.assignment.isr == [1, 2])
         #expect(leader.settled(1, .refused) == [])
-        #expect(leader.leader.awaitedReplicas == [1, 2, 3])
+        #expect(leader.leader.maximalISR == [1, 2, 3])
     }
 
     @Test("B12: a rejected second attempt does not settle the first, whose response is missing")
@@ -292,19 +292,19 @@ struct InSyncReplicasTests {
         #expect(leader.settled(1, .unknown) == [])
         #expect(leader.wait(.milliseconds(100)) == [leader.proposal([1, 2, 3], attempt: 2)])
         #expect(leader.settled(2, .refused) == [])
-        #expect(leader.leader.awaitedReplicas == [1, 2, 3])
+        #expect(leader.leader.maximalISR == [1, 2, 3])
         // Even the unchanged set is proposed, to invalidate the first attempt.
         #expect(leader.broker(3, active: false) == [])
         #expect(leader.wait(.milliseconds(100)) == [leader.proposal([1, 2], attempt: 3)])
         #expect(leader.accepted(3, isr: [1, 2], partitionEpoch: 11) == [])
-        #expect(leader.leader.awaitedReplicas == [1, 2])
+        #expect(leader.leader.maximalISR == [1, 2])
     }
 
     @Test func aRefusedProposalIsOverAndIsRepeatedAfterAWhile() {
         let leader = LeaderHarness(isr: [1, 2])
         #expect(leader.fetch(by: 3, at: 0).effects == [leader.proposal([1, 2, 3])])
         #expect(leader.settled(1, .refused) == [])
-        #expect(leader.leader.awaitedReplicas == [1, 2])
+        #expect(leader.leader.maximalISR == [1, 2])
         #expect(leader.fetch(by: 3, at: 0).effects == [])
         #expect(leader.leader.nextDeadline == leader.now + .milliseconds(100))
         #expect(leader.wait(.milliseconds(100)) == [leader.proposal([1, 2, 3], attempt: 2)])

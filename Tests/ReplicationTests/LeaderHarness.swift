@@ -9,7 +9,7 @@ final class LeaderHarness {
     var epochs: [(epoch: LeaderEpoch, start: Offset)]
     var now = MonotonicTime(nanoseconds: 1_000_000_000_000)
     /// Each follower's last contact.
-    var lastHeard: [NodeID: MonotonicTime] = [:]
+    var lastContact: [NodeID: MonotonicTime] = [:]
     private var brokers: [NodeID: BrokerStatus]
     private var configuration: PartitionLeader.Configuration
 
@@ -63,8 +63,8 @@ final class LeaderHarness {
     func commitAwaited(to end: Offset) { leader.commitAwaited(to: end, now: now) }
 
     func append(to end: Offset) -> [PartitionLeader.Effect] {
-        let lastHeard = lastHeard
-        return check(leader.appended(to: end, lastHeard: { lastHeard[$0] }, now: now))
+        let lastContact = lastContact
+        return check(leader.appended(to: end, lastContact: { lastContact[$0] }, now: now))
     }
 
     func flush(to end: Offset) -> [PartitionLeader.Effect] {
@@ -75,7 +75,7 @@ final class LeaderHarness {
         by follower: NodeID, at position: Offset, durable: Offset? = nil,
         brokerEpoch: BrokerEpoch? = nil, leaderEpoch: LeaderEpoch? = nil,
         lastFetched: LeaderEpoch? = nil
-    ) -> (verdict: FetchVerdict, effects: [PartitionLeader.Effect]) {
+    ) -> (verdict: FollowerFetchDecision, effects: [PartitionLeader.Effect]) {
         let ownEpoch =
             epochs.last { $0.start < position }?.epoch ?? (position == 0 ? .none : 0)
         let fetch = FollowerFetch(

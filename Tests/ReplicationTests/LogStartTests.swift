@@ -29,15 +29,15 @@ struct LogStartTests {
     }
 
     @Test("A follower with a lower log start gets an update, up to its fetch offset")
-    func news() {
+    func logStartUpdate() {
         var leader = leader()
-        #expect(!leader.hasNews(for: fetch(by: 2, start: 0)))
+        #expect(!leader.hasUpdate(for: fetch(by: 2, start: 0)))
         leader.startMoved(to: 6)
-        #expect(leader.hasNews(for: fetch(by: 2, start: 0)))
-        #expect(leader.hasNews(for: fetch(by: 2, start: 5)))
-        #expect(!leader.hasNews(for: fetch(by: 2, start: 6)))
-        #expect(!leader.hasNews(for: fetch(by: 2, start: 8)))
-        #expect(!leader.hasNews(for: fetch(by: 2, start: nil)))
+        #expect(leader.hasUpdate(for: fetch(by: 2, start: 0)))
+        #expect(leader.hasUpdate(for: fetch(by: 2, start: 5)))
+        #expect(!leader.hasUpdate(for: fetch(by: 2, start: 6)))
+        #expect(!leader.hasUpdate(for: fetch(by: 2, start: 8)))
+        #expect(!leader.hasUpdate(for: fetch(by: 2, start: nil)))
         leader.startMoved(to: 3)
         #expect(leader.logStartOffset == 6)
     }
@@ -47,13 +47,13 @@ struct LogStartTests {
         var leader = leader()
         leader.startMoved(to: 6)
         let epochEnd: (LeaderEpoch) -> EpochEnd = { EpochEnd(epoch: $0, endOffset: 10) }
-        #expect(leader.leastLogStart == 0)
+        #expect(leader.lowWatermark == 0)
         _ = leader.fetched(fetch(by: 2, start: 6), epochEnd: epochEnd, now: .zero)
-        #expect(leader.leastLogStart == 0)
+        #expect(leader.lowWatermark == 0)
         _ = leader.fetched(fetch(by: 3, start: 4), epochEnd: epochEnd, now: .zero)
-        #expect(leader.leastLogStart == 4)
+        #expect(leader.lowWatermark == 4)
         _ = leader.fetched(fetch(by: 3, start: 9), epochEnd: epochEnd, now: .zero)
-        #expect(leader.leastLogStart == 6)
+        #expect(leader.lowWatermark == 6)
     }
 
     @Test(
@@ -63,15 +63,15 @@ struct LogStartTests {
         leader.startMoved(to: 6)
         let epochEnd: (LeaderEpoch) -> EpochEnd = { EpochEnd(epoch: $0, endOffset: 10) }
         _ = leader.fetched(fetch(by: 2, start: 6), epochEnd: epochEnd, now: .zero)
-        #expect(leader.leastLogStart == 6)
+        #expect(leader.lowWatermark == 6)
         // It has caught up and is proposed, so the controller may already have it in the ISR.
         let (_, effects) = leader.fetched(
             fetch(by: 3, start: 0), epochEnd: epochEnd, now: .zero)
         #expect(effects.contains { if case .propose = $0 { true } else { false } })
-        #expect(leader.leastLogStart == 0)
+        #expect(leader.lowWatermark == 0)
         var alone = self.leader(isr: [1], eligible: [2])
         alone.startMoved(to: 6)
-        #expect(alone.leastLogStart == 0)
+        #expect(alone.lowWatermark == 0)
     }
 
     @Test("A follower's start neither falls nor passes the end of its log")

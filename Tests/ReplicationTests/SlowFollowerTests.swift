@@ -121,7 +121,7 @@ struct SlowFollowerTests {
         #expect(cluster.isr == [1, 2, 3])
     }
 
-    @Test func aFollowerThatComesAndGoesComesBackEverLater() {
+    @Test func aFlappingFollowerHasLongerProbations() {
         let cluster = Cluster()
         for _ in 0..<120 {
             // It pauses for slightly more than one second in five.
@@ -181,7 +181,7 @@ struct SlowFollowerTests {
         #expect(leader.fetch(by: 3, at: 5).effects == [.advanceHighWatermark(to: 5)])
     }
 
-    @Test func aLeaderThatStoodStillItselfListensFirst() {
+    @Test func aPausedLeaderReadsFetchesFirst() {
         let leader = LeaderHarness()
         #expect(leader.produce(to: 5) == [])
         #expect(leader.fetch(by: 2, at: 5).effects == [])
@@ -195,7 +195,7 @@ struct SlowFollowerTests {
         "P16: the ISR does not fall below its minimum for the sake of speed, nor to a single replica",
         arguments: [(3, [1, 2], 2), (3, [1, 2, 3], 3), (2, [1, 2], 1), (3, [1, 2], 1)]
             as [(Int32, [Int32], Int)])
-    func whoIsNeededStays(replicas: Int32, isr: [Int32], minISR: Int) {
+    func aNeededFollowerStays(replicas: Int32, isr: [Int32], minISR: Int) {
         let isr = isr.map { NodeID($0) }
         let cluster = Cluster(replicas: (1...replicas).map { NodeID($0) }, isr: isr, minISR: minISR)
         let before = cluster.isr
@@ -224,7 +224,7 @@ struct SlowFollowerTests {
         #expect(leader.run(for: .milliseconds(520)) == [leader.proposal([1, 2])])
     }
 
-    @Test func whoWasSlowIsLetInAtOnceWhenTooFewAreLeft() {
+    @Test func probationIsSkippedBelowMinISR() {
         let cluster = Cluster()
         cluster.produce()
         cluster.fetch(by: 2, at: 1)

@@ -14,8 +14,8 @@ import Testing
     private static let day = Duration.seconds(86_400)
 
     /// A group that has this many unfinished records, none of them ready.
-    private func queue(_ backlog: Backlog, count: Int) throws -> TestQueue {
-        var queue = try TestQueue {
+    private func queue(_ backlog: Backlog, count: Int) throws -> TestShareGroup {
+        var queue = try TestShareGroup {
             ($0.isOrderedByKey, $0.lockDuration) = (backlog != .delayed, .seconds(3_600))
         }
         queue.readSize = 2_000
@@ -34,7 +34,7 @@ import Testing
     }
 
     /// The mean of the bytes written for a record that is appended, acquired and accepted.
-    private func bytesPerJob(_ queue: inout TestQueue, jobs: Int = 64) throws -> Int {
+    private func bytesPerJob(_ queue: inout TestShareGroup, jobs: Int = 64) throws -> Int {
         try queue.bytesWritten { queue in
             for _ in 0..<jobs {
                 queue.append(key: "job")
@@ -47,15 +47,15 @@ import Testing
 
     @Test("SG2: a record writes about as many bytes with 5,000 pending retries as without")
     func bytesBesideRetries() throws {
-        var empty = try TestQueue()
+        var empty = try TestShareGroup()
         let baseline = try bytesPerJob(&empty)
-        var queue = try TestQueue()
+        var queue = try TestShareGroup()
         queue.append(5_000)
         while case let offsets = queue.acquire("worker", upTo: 1_000), !offsets.isEmpty {
             let verdicts = offsets.map {
                 (
-                    TestQueue.partition, Offset($0)..<Offset($0 + 1),
-                    Verdict.release(after: Self.day + .seconds($0))
+                    TestShareGroup.partition, Offset($0)..<Offset($0 + 1),
+                    AcknowledgeType.release(after: Self.day + .seconds($0))
                 )
             }
             try queue.step { _ = try $0.acknowledge(verdicts, by: "worker", in: "q", at: $1) }
@@ -76,7 +76,7 @@ import Testing
         #expect(try bytesPerJob(&queue, jobs: 1) < 400)
         #expect(queue.readCount == reads + 1)
         #expect(queue.state?.unfinishedCount == count && queue.blockages.isEmpty)
-        #expect(queue.state?.behindKeyCount == (backlog == .behindOneKey ? count - 1 : 0))
+        #expect(queue.state?.blockedByKeyCount == (backlog == .behindOneKey ? count - 1 : 0))
     }
 
     @Test(arguments: Backlog.allCases)
@@ -87,7 +87,7 @@ import Testing
         var done: [Int64] = []
         while case let offsets = queue.acquire("a", upTo: 300), !offsets.isEmpty {
             let verdicts = offsets.map {
-                (TestQueue.partition, Offset($0)..<Offset($0 + 1), Verdict.accept)
+                (TestShareGroup.partition, Offset($0)..<Offset($0 + 1), AcknowledgeType.accept)
             }
             try queue.step { _ = try $0.acknowledge(verdicts, by: "a", in: "q", at: $1) }
             done += offsets
@@ -101,13 +101,13 @@ import Testing
 
     @Test("SG2: the keys in the state topic do not grow with the records that pass through")
     func keysAreReused() throws {
-        var queue = try TestQueue()
+        var queue = try TestShareGroup()
         _ = try bytesPerJob(&queue, jobs: 500)
         #expect(Set(queue.log.map(\.key)).count == 3)
     }
 
     @Test func aTopicWithFewKeysIsNotSearchedWhileRecordsAreReady() throws {
-        var queue = try TestQueue { $0.isOrderedByKey = true }
+        var queue = try TestShareGroup { $0.isOrderedByKey = true }
         for index in 0..<12_000 { queue.append(key: "\(index % 2)") }
         let first = queue.acquire("a")
         queue.maxUnfinished = 0
@@ -116,13 +116,13 @@ import Testing
     }
 
     @Test func aRedeliveredRecordWaitsForTheHeldOneOfItsKey() throws {
-        var queue = try TestQueue { $0.isOrderedByKey = true }
+        var queue = try TestShareGroup { $0.isOrderedByKey = true }
         for _ in 0..<3 { queue.append(key: "x") }
         _ = queue.acquire("a")
         try queue.say(.accept, of: 0, by: "a")
         var got = [queue.acquire("a")]
         try queue.step { coordinator, _ in
-            try coordinator.redeliver([0], of: TestQueue.partition, in: "q")
+            try coordinator.redeliver([0], of: TestShareGroup.partition, in: "q")
         }
         got.append(queue.acquire("b", upTo: 9))
         try queue.say(.accept, of: 1, by: "a")
@@ -132,7 +132,7 @@ import Testing
 
     @Test(arguments: [false, true])
     func orderByKeyIsSwitchedWithABacklog(failsOver: Bool) throws {
-        var queue = try TestQueue()
+        var queue = try TestShareGroup()
         for key in ["x", "x", "y", "y"] { queue.append(key: key) }
         var got = [queue.acquire("a")]
         for isOrdered in [true, false] {
@@ -149,7 +149,7 @@ import Testing
 
     /// Offset 0 is acquired by "a", 1 awaits a retry, 2 is finished, 3 and 4 are available.
     private static let inlineHeader = StoredRecord(
-        key: [0, 202] + TestQueue.partition.topic.bytes + [0, 0, 0, 0, 113],
+        key: [0, 202] + TestShareGroup.partition.topic.bytes + [0, 0, 0, 0, 113],
         value: [
             0x08, 5,
             0x12, 11, 0x10, 1, 0x18, 1, 0x2a, 1, 97, 0x30, 0xc0, 0x84, 0x3d,
@@ -159,7 +159,7 @@ import Testing
 
     @Test("Below metadata level 7 the state is written as release 0.9.0 writes it")
     func inlineFormat() throws {
-        var queue = try TestQueue(usesPages: false)
+        var queue = try TestShareGroup(usesPages: false)
         queue.append(5)
         _ = queue.acquire("a", upTo: 3)
         try queue.say(.release(after: .seconds(1)), of: 1, by: "a")
@@ -169,7 +169,7 @@ import Testing
 
     @Test("The state of release 0.9.0 is read, and converted to pages")
     func conversion() throws {
-        var queue = try TestQueue()
+        var queue = try TestShareGroup()
         queue.append(5)
         queue.store(queue.log + [Self.inlineHeader])
         try queue.takeOver()
@@ -185,7 +185,7 @@ import Testing
     }
 
     @Test func aCoordinatorWithOldMetadataKeepsToPages() throws {
-        var queue = try TestQueue()
+        var queue = try TestShareGroup()
         queue.append(2)
         _ = queue.acquire("a", upTo: 2)
         queue.usesPages = false
@@ -199,7 +199,7 @@ import Testing
         "SG4: a coordinator that fails after any record loses no unfinished record",
         arguments: [false, true])
     func everyPrefixIsValid(compacts: Bool) throws {
-        var whole = try TestQueue(usesPages: false)
+        var whole = try TestShareGroup(usesPages: false)
         whole.append(40)
         _ = whole.acquire("a", upTo: 35)
         whole.usesPages = true
@@ -207,7 +207,7 @@ import Testing
         _ = whole.acquire("a", upTo: 40)
         try whole.step {
             _ = try $0.acknowledge(
-                [(TestQueue.partition, 0..<32, .accept)], by: "a", in: "q", at: $1)
+                [(TestShareGroup.partition, 0..<32, .accept)], by: "a", in: "q", at: $1)
         }
         let accepted = whole.log.count
         whole.append(40)
@@ -235,13 +235,13 @@ import Testing
             var queue = whole
             try queue.takeOver(prefix: prefix)
             try queue.takeOver()
-            #expect(queue.log.isEmpty && queue.coordinator.queues.isEmpty)
+            #expect(queue.log.isEmpty && queue.coordinator.groups.isEmpty)
         }
     }
 
     @Test func aDeletedTopicLeavesNoPages() throws {
         var queue = try queue(.delayed, count: 100)
-        queue.step { coordinator, _ in coordinator.forgetTopics { _ in true } }
+        queue.step { coordinator, _ in coordinator.removeTopics { _ in true } }
         #expect(queue.coordinator.unfinishedCount == 0)
         try queue.takeOver()
         #expect(queue.log.count == 1)
@@ -250,7 +250,7 @@ import Testing
     // MARK: SG5: blockages are reported
 
     @Test func theLimitsOfTheBacklogAreReportedUntilTheyAreRaised() throws {
-        var queue = try TestQueue(usesPages: false)
+        var queue = try TestShareGroup(usesPages: false)
         for _ in 0..<12_000 { queue.append(after: Self.day) }
         queue.append()
         #expect(
@@ -263,19 +263,19 @@ import Testing
     }
 
     @Test func deletingTheRecordsOfAFullPartitionUnblocksIt() throws {
-        var queue = try TestQueue()
+        var queue = try TestShareGroup()
         queue.maxUnfinished = 0
         for _ in 0..<9_000 { queue.append(after: Self.day) }
         queue.append()
         #expect(queue.acquire("a").isEmpty)
         queue.records.removeFirst(9_000)
         queue.wait(.seconds(10))
-        #expect(queue.acquire("a") == [9_000] && queue.state?.missed == 9_000)
+        #expect(queue.acquire("a") == [9_000] && queue.state?.expired == 9_000)
     }
 
-    @Test func workersThatHoldTooManyRecordsAreReported() throws {
-        var queue = try TestQueue()
-        queue.append(QueuePartition.maxHeld + 1)
+    @Test func theLockLimitIsReported() throws {
+        var queue = try TestShareGroup()
+        queue.append(SharePartition.maxAcquired + 1)
         while !queue.acquire("a", upTo: 1_000).isEmpty {}
         #expect(queue.blockages.isEmpty)
         queue.wait(.seconds(10))
@@ -295,7 +295,7 @@ import Testing
     }
 
     @Test func readsThatKeepFailingAreReported() throws {
-        var queue = try TestQueue()
+        var queue = try TestShareGroup()
         queue.append(1)
         queue.servesReads = false
         let call = queue.ask("a")
@@ -310,7 +310,7 @@ import Testing
     }
 
     @Test func deadLettersThatKeepFailingAreReported() throws {
-        var queue = try TestQueue { $0.deadLetterTopic = "dead" }
+        var queue = try TestShareGroup { $0.deadLetterTopic = "dead" }
         queue.append(1)
         queue.takesDeadLetters = false
         _ = queue.acquire("a")

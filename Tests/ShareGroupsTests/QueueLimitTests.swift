@@ -5,14 +5,14 @@ import Testing
 
 /// X5.
 @Suite("Share groups stay within their limit")
-struct QueueLimitTests {
+struct ShareGroupLimitTests {
     private let quota = StateQuota(
         "share groups", setting: "share.state.max.bytes",
         limit: .init(bytes: 200_000, percentPerPrincipal: 50), keepsReserve: true)
 
     @Test func newGroupsAreRefusedAlsoByTheNextCoordinatorUntilOneIsDeleted() throws {
         let mallory = Principal(name: "mallory")
-        var queue = try TestQueue(quota: quota)
+        var queue = try TestShareGroup(quota: quota)
         func create(_ group: String, by caller: Principal) -> Bool {
             queue.step { coordinator, _ in
                 (try? coordinator.configure(group, by: caller) { _ in }) != nil
@@ -28,43 +28,45 @@ struct QueueLimitTests {
     }
 
     @Test func thePartitionsOfARequestCount() {
-        var coordinator = QueueCoordinator(quota: quota)
-        let time = Moment(now: .zero, wallClock: 0)
+        var coordinator = ShareGroupCoordinator(quota: quota)
+        let time = CoordinatorTime(now: .zero, wallClock: 0)
         let partitions = (0..<1_000).map {
-            TopicPartition(topic: TestQueue.partition.topic, partition: $0)
+            TopicPartition(topic: TestShareGroup.partition.topic, partition: $0)
         }
         coordinator.acquire(
-            Acquisition(worker: "w", partitions: partitions), in: "q", CallNumber(1), at: time)
-        let answer = coordinator.settle(at: time).answers.first
+            AcquireRequest(consumer: "w", partitions: partitions), in: "q", PendingRequestID(1),
+            at: time)
+        let answer = coordinator.finishStep(at: time).responses.first
         #expect(throws: Failure.self) { try answer?.result.get() }
-        #expect(coordinator.queues.isEmpty && quota.usedBytes == 0)
+        #expect(coordinator.groups.isEmpty && quota.usedBytes == 0)
     }
 
     @Test func aPrincipalAtItsLimitDoesNotShrinkTheReadsOfOthers() {
         quota.add(100_000, to: Principal(name: "mallory"))
-        var coordinator = QueueCoordinator(quota: quota)
-        let time = Moment(now: .zero, wallClock: 0)
-        var request = Acquisition(worker: "w", partitions: [TestQueue.partition])
+        var coordinator = ShareGroupCoordinator(quota: quota)
+        let time = CoordinatorTime(now: .zero, wallClock: 0)
+        var request = AcquireRequest(consumer: "w", partitions: [TestShareGroup.partition])
         request.maxWait = .seconds(1)
-        coordinator.acquire(request, in: "q", by: Principal(name: "alice"), CallNumber(1), at: time)
-        #expect(coordinator.settle(at: time).reads.map(\.maxBytes) == [256 << 10])
+        coordinator.acquire(
+            request, in: "q", by: Principal(name: "alice"), PendingRequestID(1), at: time)
+        #expect(coordinator.finishStep(at: time).reads.map(\.maxBytes) == [256 << 10])
     }
 
     @Test func aGroupAtItsLimitStartsNewPartitionsAtZero() throws {
-        var queue = try TestQueue(quota: quota)
+        var queue = try TestShareGroup(quota: quota)
         _ = queue.acquire("w")
         quota.update(.init(bytes: quota.usedBytes))
         let new = (1..<1_000).map {
-            TopicPartition(topic: TestQueue.partition.topic, partition: $0)
+            TopicPartition(topic: TestShareGroup.partition.topic, partition: $0)
         }
-        queue.step { coordinator, _ in coordinator.begin([new[0]]) }
-        #expect(queue.coordinator.queues["q"]?.partitions[new[0]] != nil)
-        queue.step { coordinator, _ in coordinator.begin(Array(new.dropFirst())) }
+        queue.step { coordinator, _ in coordinator.initializePartitions([new[0]]) }
+        #expect(queue.coordinator.groups["q"]?.partitions[new[0]] != nil)
+        queue.step { coordinator, _ in coordinator.initializePartitions(Array(new.dropFirst())) }
         #expect(quota.usedBytes <= 2 * quota.limit.bytes)
     }
 
     @Test func aGroupOverTheLimitHoldsFewRecordsAndStillDeliversAll() throws {
-        var queue = try TestQueue(quota: quota)
+        var queue = try TestShareGroup(quota: quota)
         queue.readSize = 10
         var held = queue.acquire("w")
         quota.update(.init(bytes: 4_096))

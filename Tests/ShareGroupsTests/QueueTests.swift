@@ -6,9 +6,9 @@ import Records
 import SimulationSupport
 import Testing
 
-@Suite struct QueueTests {
-    @Test func workersShareAPartitionAndWhatIsAcceptedNeverComesAgain() throws {
-        var queue = try TestQueue()
+@Suite struct ShareGroupCoordinatorTests {
+    @Test func consumersShareAPartitionAndAcceptedRecordsAreNotRedelivered() throws {
+        var queue = try TestShareGroup()
         queue.append(5)
         let shares = [queue.acquire("a", upTo: 2), queue.acquire("b", upTo: 2)]
         #expect(shares == [[0, 1], [2, 3]])
@@ -20,8 +20,8 @@ import Testing
         #expect(rest == [1, 4] && kept && queue.state?.start == 1)
     }
 
-    @Test func onlyWhoHoldsARecordAcknowledgesIt() throws {
-        var queue = try TestQueue()
+    @Test func onlyTheLockHolderAcknowledgesARecord() throws {
+        var queue = try TestShareGroup()
         queue.append(2)
         _ = queue.acquire("a")
         var counted = [
@@ -30,7 +30,7 @@ import Testing
         queue.wait(.seconds(29))
         try queue.say(.renew, of: 0, by: "a")
         queue.wait(.seconds(29))
-        #expect(queue.state?.held.map(\.worker) == ["a"])
+        #expect(queue.state?.acquired.map(\.consumer) == ["a"])
         queue.wait(.seconds(1))
         counted.append(try queue.say(.accept, of: 0, by: "a"))
         // The one that was read ahead comes first.
@@ -39,8 +39,8 @@ import Testing
         #expect(counted == [false, false, false] && queue.answer(call)?.map(\.count) == [2])
     }
 
-    @Test func whatIsRejectedOrNeverDoneGoesToTheDeadLettersAndComesBack() throws {
-        var queue = try TestQueue { ($0.maxDeliveries, $0.deadLetterTopic) = (2, "dead") }
+    @Test func discardedRecordsAreDeadLetteredAndCanBeRedelivered() throws {
+        var queue = try TestShareGroup { ($0.maxDeliveries, $0.deadLetterTopic) = (2, "dead") }
         queue.append(2)
         queue.takesDeadLetters = false
         _ = queue.acquire("a", upTo: 2)
@@ -55,16 +55,16 @@ import Testing
             queue.deadLetters.map(\.reason).sorted() == [
                 "not done after 2 deliveries: busy", "rejected: no such account",
             ])
-        #expect(queue.state?.start == 2 && queue.state?.givenUp == 2)
+        #expect(queue.state?.start == 2 && queue.state?.discarded == 2)
         try queue.step { coordinator, _ in
-            try coordinator.redeliver([1, 1], of: TestQueue.partition, in: "q")
+            try coordinator.redeliver([1, 1], of: TestShareGroup.partition, in: "q")
         }
         let again = queue.acquire("a", upTo: 9)
         #expect(again == [1])
     }
 
     @Test func oneRecordOfAKeyIsOutAtATimeWhileOthersFlow() throws {
-        var queue = try TestQueue { $0.isOrderedByKey = true }
+        var queue = try TestShareGroup { $0.isOrderedByKey = true }
         for key in ["x", "x", "y", nil, nil] { queue.append(key: key) }
         let first = queue.acquire("a", upTo: 9)
         try queue.takeOver()
@@ -77,7 +77,7 @@ import Testing
     }
 
     @Test func delaysAndBackOffsEndOnTimeAlsoAtTheNextCoordinator() throws {
-        var queue = try TestQueue { $0.backoff = .seconds(2) }
+        var queue = try TestShareGroup { $0.backoff = .seconds(2) }
         queue.append(after: .milliseconds(4_500))
         for wait in [4_500, 2_000, 4_000] {
             _ = queue.acquire("a")
@@ -92,18 +92,18 @@ import Testing
     }
 
     @Test func recordsThatTheTopicLosesAreCountedAndHoldUpNoOthers() throws {
-        var queue = try TestQueue { $0.isOrderedByKey = true }
+        var queue = try TestShareGroup { $0.isOrderedByKey = true }
         queue.append(6)
         _ = queue.acquire("a")
         try queue.takeOver()
         // By retention, and by compaction.
         queue.records.removeAll { $0.offset < 3 || $0.offset == 4 }
         let rest = queue.acquire("b", upTo: 9)
-        #expect(rest == [3, 5] && queue.state?.missed == 2)
+        #expect(rest == [3, 5] && queue.state?.expired == 2)
     }
 
-    @Test func aGroupIsDeletedOnlyWithoutWorkers() throws {
-        var queue = try TestQueue()
+    @Test func aGroupIsDeletedOnlyWithoutConsumers() throws {
+        var queue = try TestShareGroup()
         queue.append(1)
         _ = queue.acquire("a")
         #expect(throws: Failure.self) {
@@ -114,12 +114,12 @@ import Testing
         }
         try queue.step { coordinator, _ in try coordinator.delete("q") }
         try queue.takeOver()
-        #expect(queue.coordinator.queues.isEmpty)
+        #expect(queue.coordinator.groups.isEmpty)
     }
 
     @Test(arguments: [false, true])
-    func damagedRecordsAreRefusedOrReadButNeverTrap(usesPages: Bool) throws {
-        var queue = try TestQueue(usesPages: usesPages)
+    func corruptRecordsNeverTrap(usesPages: Bool) throws {
+        var queue = try TestShareGroup(usesPages: usesPages)
         queue.append(5)
         _ = queue.acquire("a", upTo: 2)
         var generator = SeededGenerator(seed: 1)
@@ -129,11 +129,11 @@ import Testing
             var record = stored[Int.random(in: stored.indices, using: &generator)]
             let index = Int.random(in: 0..<(record.value?.count ?? 1), using: &generator)
             record.value?[index] = .random(in: 0...255, using: &generator)
-            var coordinator = QueueCoordinator()
+            var coordinator = ShareGroupCoordinator()
             for intact in stored { try coordinator.replay(intact) }
             do { try coordinator.replay(record) } catch { refused += 1 }
-            coordinator.loaded(at: queue.time)
-            _ = coordinator.settle(at: queue.time)
+            coordinator.finishLoading(at: queue.time)
+            _ = coordinator.finishStep(at: queue.time)
             _ = coordinator.takeRecords()
         }
         #expect(refused > 0)
@@ -146,7 +146,7 @@ import Testing
         func number(_ range: Range<Int>) -> Int { Int.random(in: range, using: &random) }
         let isOrdered = seed.isMultiple(of: 2)
         let upgrade = number(0..<300)
-        var queue = try TestQueue(usesPages: false) {
+        var queue = try TestShareGroup(usesPages: false) {
             ($0.isOrderedByKey, $0.deadLetterTopic, $0.maxDeliveries) = (isOrdered, "dead", 3)
             ($0.lockDuration, $0.backoff) = (.seconds(5), .milliseconds(300))
         }
@@ -157,7 +157,7 @@ import Testing
         func done() -> [Int64] { accepted + queue.deadLetters.map(\.record.offset.rawValue) }
         func acquire(_ worker: String) -> [Int64] {
             let taken =
-                queue.state?.held.flatMap {
+                queue.state?.acquired.flatMap {
                     $0.offset.rawValue..<$0.offset.rawValue + Int64($0.count)
                 } ?? []
             let offsets = queue.acquire(worker, upTo: number(1..<5))
@@ -185,7 +185,8 @@ import Testing
             case 10..<17 where !held.isEmpty:
                 let (worker, offset) = held.remove(at: number(held.indices))
                 let verdict = [
-                    Verdict.accept, .accept, .accept, .release(), .reject(reason: ""), .renew,
+                    AcknowledgeType.accept, .accept, .accept, .release(), .reject(reason: ""),
+                    .renew,
                 ][number(0..<6)]
                 if try queue.say(verdict, of: offset, by: worker), verdict == .accept {
                     accepted.append(offset)

@@ -35,7 +35,7 @@ import Testing
             let end: Offset = keepsUnsynced ? 20 : 10
             #expect(abandoned.durableEnd == 10 && abandoned.requiredEnd == end)
             let (log, report) = try open(on: disk, abandoned)
-            #expect(!report.isDamaged && log.logEndOffset == end, "seed \(seed)")
+            #expect(!report.isCorrupt && log.logEndOffset == end, "seed \(seed)")
             #expect(log.latestEpoch == (keepsUnsynced ? 2 : 1))
             try log.append(epoch: 3)
             try log.flush()
@@ -67,14 +67,14 @@ import Testing
             })
         let (log, report) = try directory.openLog(
             "t-0", config: smallSegments(1_500), options: RecoveryOptions(abandoned: abandoned))
-        #expect(report.isDamaged || log.logEndOffset == 20)
+        #expect(report.isCorrupt || log.logEndOffset == 20)
     }
 
     @Test func corruptionInDurableRecordsIsReportedAndNotTruncated() throws {
         let disk = SimulatedDisk(seed: 1)
         let abandoned = try abandon(on: disk, keepsUnsynced: false)
         disk.flip(0, at: 100, of: "/d/t-0/\(SegmentName(0).log)")
-        #expect(try open(on: disk, abandoned).1.isDamaged)
+        #expect(try open(on: disk, abandoned).1.isCorrupt)
     }
 
     @Test func aFenceWaitsForWritersAndEndsWritesThroughOpenFiles() throws {

@@ -32,7 +32,7 @@ private func expectAll(in directory: TemporaryDirectory, _ comment: Comment) thr
     #expect(logs.wasCleanShutdown, comment)
     #expect(try logs.identity(of: "t-0")?.topicID == TopicID(high: 1, low: 2), comment)
     let (log, report) = try logs.openLog("t-0", config: smallSegments())
-    #expect(!report.isDamaged, comment)
+    #expect(!report.isCorrupt, comment)
     #expect(log.logStartOffset == 40, comment)
     #expect(log.logEndOffset == 90, comment)
     #expect(log.durableOffset == 90, comment)

@@ -21,7 +21,7 @@ private func coldLog(
 private struct NotCold: Error {}
 
 extension LogRead {
-    fileprivate func cold() throws -> ColdRead<Answer> {
+    fileprivate func cold() throws -> ColdRead<Output> {
         guard case .needsDisk(let read) = self else { throw NotCold() }
         return read
     }
@@ -110,7 +110,7 @@ func aColdReadFindsWhatAWarmOneDoes(seed: UInt64) throws {
     }
 }
 
-@Test func aReaderThatGoesOnGetsAllOfTheLogOnce() throws {
+@Test func aSequentialReaderGetsEachRecordOnce() throws {
     let directory = try TemporaryDirectory()
     let log = try coldLog(in: directory)
     for maxBytes in [1, 200, 500, 5_000] {
@@ -140,7 +140,7 @@ func aColdReadFindsWhatAWarmOneDoes(seed: UInt64) throws {
     #expect(warm.diskReadCount == waits)
 }
 
-@Test func aColdReadOfALogThatWasCutIsNotBelieved() throws {
+@Test func aColdReadRestartsAfterATruncation() throws {
     for cutsFirst in [true, false] {
         let directory = try TemporaryDirectory()
         let log = try coldLog(in: directory)
@@ -211,7 +211,7 @@ func aColdReadFindsWhatAWarmOneDoes(seed: UInt64) throws {
     #expect(try log.isWhole())
 }
 
-@Test func anIndexThatAColdReadHadToMakeIsKept() throws {
+@Test func anIndexRebuiltByAColdReadIsKept() throws {
     let directory = try TemporaryDirectory()
     var log = try coldLog(in: directory)
     try log.close(clean: true)

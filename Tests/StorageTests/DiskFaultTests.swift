@@ -54,7 +54,7 @@ extension LogRun {
     }
 
     /// Stops the log, injects a silent fault, and checks what is reported and served.
-    mutating func rot() throws {
+    mutating func injectSilentFault() throws {
         disk.failPower(after: nil)
         var hit: String?
         if Int.random(in: 0..<4, using: &generator) == 0 {
@@ -81,7 +81,7 @@ extension LogRun {
             // The failure is reported.
             return
         }
-        if case .damaged(let offset, _) = report.outcome {
+        if case .corrupt(let offset, _) = report.outcome {
             try checkServed()
             // The healthy logs stay in use.
             try log.truncate(to: max(log.logStartOffset, min(offset, log.logEndOffset)))
@@ -89,7 +89,7 @@ extension LogRun {
             try append()
             return
         }
-        #expect(log.logEndOffset >= model.noted, "seed \(seed), \(hit ?? "misplaced")")
+        #expect(log.logEndOffset >= model.checkpointed, "seed \(seed), \(hit ?? "misplaced")")
         #expect(log.logStartOffset <= model.latestStart, "seed \(seed), \(hit ?? "misplaced")")
         // A misdirected write may have hit any file.
         if let hit, !hit.hasSuffix(".log") {
@@ -139,10 +139,10 @@ extension LogRun {
 }
 
 /// S1, S4, D5, D6: corruption is detected, and never served as valid.
-@Test(arguments: logSeeds) func bytesMayRot(seed: UInt64) throws {
+@Test(arguments: logSeeds) func silentCorruptionIsDetected(seed: UInt64) throws {
     for part: UInt64 in 0..<4 {
         var run = try LogRun(seed: seed &* 4 &+ part)
         try run.go(steps: 40)
-        try run.rot()
+        try run.injectSilentFault()
     }
 }

@@ -49,10 +49,10 @@ import Testing
     }
 
     @Test func theRecoveryPointPassesANewEpochOnceTheFileIsAskedFor() throws {
-        #expect(!log.askForEpochFile())
+        #expect(!log.requestEpochFile())
         try log.append(2, epoch: 4)
         _ = try flush()
-        #expect(log.askForEpochFile())
+        #expect(log.requestEpochFile())
         #expect(try flush().contains("sync leader-epoch-checkpoint.tmp"))
         #expect(log.checkpoint(highWatermark: 3)?.recoveryPoint == 5)
         try log.append(1, epoch: 7)

@@ -46,7 +46,7 @@ func anAppendThatStartsWithinABatchFailsWhole(what: String) throws {
     try logs.close(clean: false)
     let again = try LogDirectory.open(directory.path)
     let (log, report) = try again.openLog("t-0", config: smallSegments())
-    #expect(!report.isDamaged)
+    #expect(!report.isCorrupt)
     #expect(log.logStartOffset == 13)
     #expect(log.logEndOffset == 15)
     #expect(try log.isWhole())
@@ -78,7 +78,7 @@ func anAppendThatStartsWithinABatchOutlivesAPowerFailureWholeOrNotAtAll(seed: UI
     disk.restart()
     let again = try LogDirectory.open("/data", fileSystem: disk)
     let (log, report) = try again.openLog("t-0", config: smallSegments())
-    #expect(!report.isDamaged, "\(report.outcome)")
+    #expect(!report.isCorrupt, "\(report.outcome)")
     if log.logEndOffset == 15 {
         #expect(log.logStartOffset == 13)
         #expect(try log.isWhole())
@@ -115,7 +115,7 @@ private func batchesOfALeader() throws -> ByteBuffer {
 }
 
 /// S8: a full disk fails changes as a whole.
-@Test func aTruncationIsDoneAlsoWithoutRoomToWriteItsEpochsDown() throws {
+@Test func truncationSucceedsWithoutSpaceForTheEpochFile() throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
     let (log, _) = try Log.open(
@@ -185,7 +185,7 @@ func nothingOfAFailedAppendIsLeftBehindWhatIsDurable(seed: UInt64) throws {
     try logs.checkpoint(["t-0": try #require(log.checkpoint(highWatermark: 3))])
     disk.restart()
     let (again, report) = try LogDirectory.open("/data", fileSystem: disk).openLog("t-0")
-    #expect(!report.isDamaged, "seed \(seed)")
+    #expect(!report.isCorrupt, "seed \(seed)")
     #expect(again.logEndOffset == 3, "seed \(seed)")
     #expect(try again.verify() == nil, "seed \(seed)")
 }
@@ -227,7 +227,7 @@ func nothingOfAFailedAppendIsLeftBehindWhatIsDurable(seed: UInt64) throws {
 }
 
 /// D6: truncation removes corruption above its offset; corruption below is reported, and nothing is truncated.
-@Test func aLogIsCutAboveDamageOnlyIfAllBelowIsGood() throws {
+@Test func truncationRequiresValidBatchesBelowItsOffset() throws {
     for (damaged, isCut) in [(16, true), (12, true), (11, false), (3, false)] {
         let disk = SimulatedDisk(seed: 1)
         let logs = try LogDirectory.open("/data", fileSystem: disk)
@@ -249,7 +249,7 @@ func nothingOfAFailedAppendIsLeftBehindWhatIsDurable(seed: UInt64) throws {
             #expect(try log.isWhole())
         } else {
             let error = #expect(throws: LogError.self) { try log.truncate(to: 12) }
-            #expect(error?.isOfBytes == true)
+            #expect(error?.isCorruption == true)
             #expect(log.logEndOffset == 20)
             #expect(logs.health.failure == nil)
         }

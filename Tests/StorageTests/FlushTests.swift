@@ -24,7 +24,7 @@ import Testing
 }
 
 /// S8: appends continue when space cannot be reserved.
-@Test func roomIsSetAsideForWhatIsNotSyncedOftenAndGivenBack() throws {
+@Test func spaceIsReservedForRarelySyncedLogsAndReleased() throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
     let (log, _) = try Log.open(
@@ -59,7 +59,7 @@ import Testing
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
     var config = smallSegments(100_000)
-    config.fillsAheadFrom = 1_000
+    config.zeroFillThreshold = 1_000
     func open() throws -> (Log, RecoveryReport) {
         try Log.open(
             at: directory.path, config: config, fileSystem: disk, afterCleanShutdown: false)
@@ -215,7 +215,7 @@ import Testing
     #expect(again.endOffset(for: 6) == log.endOffset(for: 6))
 }
 
-@Test func aLogThatCannotBeCutBackGoesOfflineWithItsDirectory() throws {
+@Test func aFailedRollbackTakesTheDirectoryOffline() throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
     let health = StorageHealth()
@@ -270,7 +270,7 @@ func aSyncThatFailsOutsideAFlushIsFinalToo(during: String) throws {
 @Test(arguments: [
     ".anew", "log-start-offset-checkpoint.tmp", "recovery-point-offset-checkpoint.tmp",
 ])
-func aFullDiskThatKeepsALogFromStartingAnewDoesNotTakeItOffline(file: String) throws {
+func aFullTruncationOnAFullDiskKeepsTheLogOnline(file: String) throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
     let logs = try LogDirectory.open(directory.path, fileSystem: disk)
@@ -291,7 +291,7 @@ func aFullDiskThatKeepsALogFromStartingAnewDoesNotTakeItOffline(file: String) th
     #expect(logs.checkpoint(of: "t-0").logStartOffset == 3)
     let copy = try directory.copy()
     let (other, report) = try LogDirectory.open(copy.path).openLog("t-0", config: smallSegments())
-    #expect(!report.isDamaged)
+    #expect(!report.isCorrupt)
     #expect(try other.isWhole() && other.logStartOffset == 3 && other.logEndOffset == 30)
     try log.truncateFully(andStartAt: 50)
     #expect(log.logStartOffset == 50 && log.logEndOffset == 50)
@@ -343,7 +343,7 @@ func aFullDiskThatKeepsALogFromStartingAnewDoesNotTakeItOffline(file: String) th
     #expect(try logs.partitionFolders() == [])
 }
 
-@Test func aFlushAfterATruncationSyncsTheSegmentsBeforeTheCutToo() throws {
+@Test func aFlushAfterATruncationSyncsEarlierSegmentsToo() throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
     let (log, _) = try Log.open(

@@ -96,8 +96,8 @@ private final class Results: Sendable {
     bench.results.wait(for: 12)
     #expect(bench.results.failures == 0)
     let counts = bench.flusher.counts
-    #expect(counts.together == 1)
-    #expect(counts.logsTogether == 10)
+    #expect(counts.volumeSyncs == 1)
+    #expect(counts.volumeSyncedLogs == 10)
     #expect(bench.disk.calls.count { $0.hasPrefix("sync volume") } == 2)
     for number in 2..<12 {
         let name = "\(bench.directory.path)/t-\(number)/leader-epoch-checkpoint"
@@ -115,7 +115,7 @@ private final class Results: Sendable {
     bench.results.wait(for: 12)
     bench.disk.fail(nil)
     #expect(bench.results.failures >= 10)
-    #expect(bench.flusher.counts.together == 1)
+    #expect(bench.flusher.counts.volumeSyncs == 1)
     #expect(bench.logs.health.failure != nil)
     for log in bench.all {
         #expect(throws: LogError.self) { try log.append() }
@@ -134,15 +134,15 @@ private final class Results: Sendable {
     }
     // While one thread waits for the volume, the other syncs all of them on their own.
     bench.results.wait(for: 12)
-    #expect(bench.flusher.counts.together == 0)
+    #expect(bench.flusher.counts.volumeSyncs == 0)
     #expect(bench.results.failures == 0)
     stuck.open()
     bench.flusher.stop()
-    #expect(bench.flusher.counts.together == 1)
+    #expect(bench.flusher.counts.volumeSyncs == 1)
 }
 
 /// This holds however long each sync takes, and whichever thread performs it.
-@Test(arguments: [1, 2, 3] as [UInt64]) func everyFlushIsAnsweredOnce(seed: UInt64) throws {
+@Test(arguments: [1, 2, 3] as [UInt64]) func everyFlushCompletesOnce(seed: UInt64) throws {
     let bench = try Bench(20)
     let chance = Mutex(SeededGenerator(seed: seed))
     bench.disk.fail { call in
@@ -165,7 +165,7 @@ private final class Results: Sendable {
     #expect(answers.withLock { $0 } == [Int](repeating: 1, count: 400))
 }
 
-@Test func aLossThatAnotherThreadHearsOfCountsForTheVolumeToo() throws {
+@Test func anErrorOnAnotherThreadFailsTheVolumeSync() throws {
     let bench = try Bench(3)
     for log in bench.all { try log.append() }
     let volume = try #require(try bench.disk.volume(of: bench.directory.path))
@@ -178,7 +178,7 @@ private final class Results: Sendable {
     bench.flusher.stop()
 }
 
-@Test func littleIsSyncedWhileMuchIsBeingWritten() throws {
+@Test func smallFlushesProceedDuringLargeOnes() throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
     let logs = try LogDirectory.open(directory.path, fileSystem: disk)
@@ -218,51 +218,51 @@ private final class Results: Sendable {
 
 // MARK: Choosing the faster sync
 
-@Test func allTogetherIsTriedAndKeptWhileItIsCheaper() {
+@Test func volumeSyncIsUsedWhileItIsFaster() {
     var costs = FlushCosts(threads: 2)
-    #expect(!costs.prefersTogether(100, at: .zero))
-    costs.noteAlone(.milliseconds(1))
-    #expect(!costs.prefersTogether(1, at: .zero))
-    #expect(costs.prefersTogether(100, at: .zero))
-    costs.noteTogether(100, .milliseconds(2), at: .zero)
+    #expect(!costs.prefersVolumeSync(100, at: .zero))
+    costs.recordLogSync(.milliseconds(1))
+    #expect(!costs.prefersVolumeSync(1, at: .zero))
+    #expect(costs.prefersVolumeSync(100, at: .zero))
+    costs.recordVolumeSync(100, .milliseconds(2), at: .zero)
     let later = MonotonicTime.zero + .milliseconds(100)
-    #expect(costs.prefersTogether(100, at: later))
-    #expect(costs.prefersTogether(1_000, at: later))
+    #expect(costs.prefersVolumeSync(100, at: later))
+    #expect(costs.prefersVolumeSync(1_000, at: later))
     // Never tried with so few; two threads do them in the time of one.
-    costs.noteTogether(2, .milliseconds(2), at: later)
-    #expect(!costs.prefersTogether(2, at: later + .milliseconds(100)))
-    #expect(costs.prefersTogether(8, at: later + .milliseconds(100)))
+    costs.recordVolumeSync(2, .milliseconds(2), at: later)
+    #expect(!costs.prefersVolumeSync(2, at: later + .milliseconds(100)))
+    #expect(costs.prefersVolumeSync(8, at: later + .milliseconds(100)))
     // A volume sync would wait for the bulk writes.
-    #expect(!costs.prefersTogether(8, besideMuch: true, at: later + .milliseconds(100)))
+    #expect(!costs.prefersVolumeSync(8, duringBulkWrites: true, at: later + .milliseconds(100)))
 }
 
-@Test func allTogetherIsTriedAgainLessAndLessOften() {
+@Test func volumeSyncIsRetriedWithBackoff() {
     var costs = FlushCosts(threads: 2)
-    costs.noteAlone(.milliseconds(1))
+    costs.recordLogSync(.milliseconds(1))
     var now = MonotonicTime.zero
     var tries = 0
     while now < .zero + .seconds(1_000) {
-        if costs.prefersTogether(10, at: now) {
+        if costs.prefersVolumeSync(10, at: now) {
             tries += 1
-            costs.noteTogether(10, .seconds(2), at: now)
+            costs.recordVolumeSync(10, .seconds(2), at: now)
         }
         now = now + .milliseconds(100)
     }
     #expect((10...30).contains(tries))
     // The other writers have stopped, so a volume sync is fast again.
     now = now + .seconds(100)
-    #expect(costs.prefersTogether(10, at: now))
-    costs.noteTogether(10, .milliseconds(1), at: now)
-    #expect(costs.prefersTogether(10, at: now + .milliseconds(100)))
+    #expect(costs.prefersVolumeSync(10, at: now))
+    costs.recordVolumeSync(10, .milliseconds(1), at: now)
+    #expect(costs.prefersVolumeSync(10, at: now + .milliseconds(100)))
 }
 
 /// A volume sync that waited for other writers does not predict the next.
 @Test func aSlowSyncOfTheVolumeHoldsUpNoLaterOne() {
     var costs = FlushCosts(threads: 2)
-    costs.noteAlone(.milliseconds(1))
-    costs.noteTogether(10, .seconds(30), at: .zero)
+    costs.recordLogSync(.milliseconds(1))
+    costs.recordVolumeSync(10, .seconds(30), at: .zero)
     #expect(costs.limit(10) <= .milliseconds(50))
-    costs.noteAlone(.seconds(30))
+    costs.recordLogSync(.seconds(30))
     #expect(costs.limit(10) <= .milliseconds(50))
 }
 
@@ -279,7 +279,7 @@ private final class Results: Sendable {
     bench.gate.wait(for: 1)
     let owner = Thread {
         _ = log.prepareFlush()
-        _ = log.compactionSurvey(below: 0)
+        _ = log.compactionSnapshot(below: 0)
         done.pass()
     }
     owner.start()

@@ -207,17 +207,17 @@ struct LogCopyTests {
             let order = try found.map { try $0.identity(of: "t-0")?.order }
             #expect(!found.isEmpty, "seed \(seed), step \(step)")
             #expect(found.count < 2 || order[0] != order[1], "seed \(seed), step \(step)")
-            let verdicts = LogCopyVerdict.verdicts(
-                on: try found.map { directory in
+            let verdicts = LogCopyDecision.decisions(
+                for: try found.map { directory in
                     .log(
-                        LogCopyVerdict.Copy(
+                        LogCopyDecision.Copy(
                             identity: try #require(try directory.identity(of: "t-0")),
                             isWanted: true, isTopicDeleted: false, isLedElsewhere: false,
                             hasRecords: directory.hasRecords("t-0"), hadRecords: true))
                 })
             let winner = found[try #require(verdicts.firstIndex(of: .use))]
             let (survivor, report) = try winner.openLog("t-0", config: smallSegments(400))
-            #expect(!report.isDamaged, "seed \(seed), step \(step): \(report.outcome)")
+            #expect(!report.isCorrupt, "seed \(seed), step \(step): \(report.outcome)")
             #expect(survivor.logEndOffset >= durableEnd, "seed \(seed), step \(step)")
             #expect(survivor.logStartOffset == 5, "seed \(seed), step \(step)")
             #expect(try survivor.isWhole(), "seed \(seed), step \(step)")

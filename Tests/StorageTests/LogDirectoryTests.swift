@@ -16,7 +16,7 @@ import Testing
 }
 
 /// D11, S5: the clean-shutdown marker is removed first, and is valid for one start.
-@Test func onlyAStopInOrderLeavesAMarkAndTheNextStartTakesItAway() throws {
+@Test func onlyACleanShutdownLeavesAMarkerForOneStart() throws {
     let directory = try TemporaryDirectory()
     let first = try LogDirectory.open(directory.path)
     #expect(!first.wasCleanShutdown)
@@ -47,7 +47,7 @@ import Testing
 }
 
 /// D11, S5: the clean-shutdown marker is removed first, and is valid for one start.
-@Test func aLogThatNobodyOpensStaysUntrustedAndKeepsNoOtherFromBeingTrusted() throws {
+@Test func onlyTheUnopenedLogStaysUntrusted() throws {
     let directory = try TemporaryDirectory()
     let first = try LogDirectory.open(directory.path)
     for folder in ["left-0", "used-0", "gone-0"] { try first.openLog(folder).0.append(4) }
@@ -100,7 +100,7 @@ import Testing
     "", "version=1", "version=3\n", "version=2\nbroker.epoch=7\ncrc32c=00000000\n",
     "version=1\nbroker.epoch=x\n", "\u{0}\n",
 ])
-func whatIsNoMarkOfACleanStopCountsAsNone(mark: String) throws {
+func anInvalidCleanShutdownMarkerIsIgnored(mark: String) throws {
     let directory = try TemporaryDirectory()
     try directory.write(Array(mark.utf8), to: ".clean-shutdown")
     #expect(try !LogDirectory.open(directory.path).wasCleanShutdown)
@@ -180,7 +180,7 @@ func theMetadataLogIsCheckedAfterACrashAlsoIfTheFirstStartFailed(seed: UInt64) t
 
 /// D8, C12: a deletion that a crash or a full disk interrupts is not undone.
 @Test(arguments: [1, 230, 249])
-func aDeletionThatIsCutShortIsFinishedByTheNextStart(nameLength: Int) throws {
+func theNextStartFinishesAnInterruptedDeletion(nameLength: Int) throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
     let first = try LogDirectory.open(directory.path, fileSystem: disk)
@@ -284,7 +284,7 @@ func onAFullDiskADeletedLogStillGivesItsSpaceBack(isOpen: Bool) throws {
     try first.close(clean: false)
     let second = try LogDirectory.open(directory.path)
     let (again, report) = try second.openLog("t-0", config: smallSegments())
-    #expect(!report.isDamaged)
+    #expect(!report.isCorrupt)
     #expect(again.logEndOffset == 22)
     try again.truncateFully(andStartAt: 500)
     #expect(second.checkpoint(of: "t-0").recoveryPoint == 0)
@@ -299,7 +299,7 @@ func onAFullDiskADeletedLogStillGivesItsSpaceBack(isOpen: Bool) throws {
 }
 
 /// D8: a checkpoint that hit a full disk is written later.
-@Test func aTruncationThatCannotBeNotedDoesNotHappen() throws {
+@Test func aTruncationFailsIfItsCheckpointDoes() throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
     let logs = try LogDirectory.open(directory.path, fileSystem: disk)
@@ -351,7 +351,7 @@ func onAFullDiskADeletedLogStillGivesItsSpaceBack(isOpen: Bool) throws {
             // A recovery point or high watermark that is too high is reported as lost records; nothing else has any
             // effect.
             let isTooHigh = lie == "0\n1\nt-0 100000\n" && !name.hasPrefix("log-start")
-            #expect(report.isDamaged == isTooHigh, "\(name): \(lie ?? "none")")
+            #expect(report.isCorrupt == isTooHigh, "\(name): \(lie ?? "none")")
             #expect(log.logEndOffset == 60)
             #expect(log.logStartOffset == (name.hasPrefix("log-start") ? 0 : 4))
             #expect(try log.isWhole())

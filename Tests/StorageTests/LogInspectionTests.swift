@@ -61,9 +61,9 @@ struct LogInspectionTests {
         let name = "t-0/\(try segments[1])"
         let bytes = try temporary.bytes(name)
         for index in stride(from: 0, to: bytes.count, by: 7) {
-            var damaged = bytes
-            damaged[index] ^= 0x10
-            try temporary.write(damaged, to: name)
+            var corrupted = bytes
+            corrupted[index] ^= 0x10
+            try temporary.write(corrupted, to: name)
             #expect(try !findings().isEmpty, "byte \(index)")
         }
         try temporary.write(bytes, to: name)
@@ -89,9 +89,9 @@ struct LogInspectionTests {
         let name = "t-0/\(try segments[0].dropLast(4))"
         for suffix in [".index", ".timeindex"] {
             let bytes = try temporary.bytes(name + suffix)
-            var damaged = bytes
-            damaged[damaged.count / 2] ^= 1
-            try temporary.write(damaged, to: name + suffix)
+            var corrupted = bytes
+            corrupted[corrupted.count / 2] ^= 1
+            try temporary.write(corrupted, to: name + suffix)
             #expect(try findings().count == 1)
             try temporary.write(bytes, to: name + suffix)
         }

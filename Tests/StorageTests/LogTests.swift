@@ -139,9 +139,9 @@ import Testing
         try follower.appendAsFollower(all, leaderEpoch: 3)
     }
     #expect(throws: LogError.refused(.noBatches)) { try follower.appendAsFollower(ByteBuffer()) }
-    var damaged = all
-    damaged.setInteger(UInt8(0xaa), at: 70)
-    let error = #expect(throws: LogError.self) { try follower.appendAsFollower(damaged) }
+    var corrupted = all
+    corrupted.setInteger(UInt8(0xaa), at: 70)
+    let error = #expect(throws: LogError.self) { try follower.appendAsFollower(corrupted) }
     #expect(error?.code == .corruptMessage)
     var cut = all
     cut.moveWriterIndex(to: all.writerIndex - 1)
@@ -154,14 +154,14 @@ import Testing
     #expect(follower.endOffset(for: 3) == (2, 4))
     var old = makeBatch()
     RecordBatchHeader.stamp(&old, at: 0, baseOffset: 6, leaderEpoch: 3)
-    #expect(throws: LogError.epochFell(from: 4, to: 3)) { try follower.appendAsFollower(old) }
+    #expect(throws: LogError.epochDecreased(from: 4, to: 3)) { try follower.appendAsFollower(old) }
 }
 
 @Test func aStaleLeaderCannotAppend() throws {
     let directory = try TemporaryDirectory()
     let (log, _) = try Log.open(at: directory.path, afterCleanShutdown: false)
     log.assignEpoch(5, startOffset: 0)
-    #expect(throws: LogError.epochFell(from: 5, to: 4)) { try log.append(epoch: 4) }
+    #expect(throws: LogError.epochDecreased(from: 5, to: 4)) { try log.append(epoch: 4) }
     try log.append(epoch: 5)
     #expect(log.lastBatchEpoch == 5)
 }
@@ -205,7 +205,7 @@ import Testing
     #expect(again.endOffset(for: 4) == (2, 10))
 }
 
-@Test func truncationCutsToABatchAndAppendsGoOnThere() throws {
+@Test func truncationEndsAtABatchBoundaryAndAppendsResume() throws {
     let directory = try TemporaryDirectory()
     let (log, _) = try Log.open(
         at: directory.path, config: smallSegments(), afterCleanShutdown: false)
@@ -229,7 +229,7 @@ import Testing
     #expect(throws: LogError.self) { try log.truncate(to: -1) }
 }
 
-@Test func anEmptiedLogStartsWhereItIsTold() throws {
+@Test func aFullyTruncatedLogStartsAtTheGivenOffset() throws {
     let directory = try TemporaryDirectory()
     let (log, _) = try Log.open(
         at: directory.path, config: smallSegments(), afterCleanShutdown: false)

@@ -78,7 +78,7 @@ import Testing
             "version=1\ncluster.id=a\nnode.id=x\ndirectory.id=AAAAAAAAAAAAAAAAAAAAAA",
             "version=1\ncluster.id=a\nnode.id=1\ndirectory.id=short",
         ])
-    func aDamagedFileIsRefused(text: String) {
+    func aCorruptFileIsRefused(text: String) {
         #expect(throws: MetaPropertiesError.self) {
             try MetaProperties.parse(Array(text.utf8), path: "meta.properties")
         }

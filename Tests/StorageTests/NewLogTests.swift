@@ -53,7 +53,7 @@ private struct Run {
             case partition.topicID?:
                 if identity?.isFromFile == false { try directory.repairMetadata(of: folder.name) }
                 let (log, report) = try directory.openLog(folder.name)
-                #expect(!report.isDamaged, "seed \(seed): \(report)")
+                #expect(!report.isCorrupt, "seed \(seed): \(report)")
                 partitions[number].log = log
                 return try check(number)
             case nil:

@@ -21,7 +21,7 @@ struct LogModel {
     /// The log must reach at least this far.
     var durable: Offset = 0
     /// The checkpointed offset, which recovery must reach or report, whatever else fails.
-    var noted: Offset = 0
+    var checkpointed: Offset = 0
     /// Nothing below may be readable any more.
     var start: Offset = 0
     /// Everything from here on that is there has to be readable.
@@ -52,7 +52,7 @@ struct LogRun {
         config.segmentBytes = 700
         config.indexIntervalBytes = 150
         config.tailBytes = Bool.random(using: &generator) ? 0 : 2_000
-        config.fillsAheadFrom = seed.isMultiple(of: 2) ? 100 : nil
+        config.zeroFillThreshold = seed.isMultiple(of: 2) ? 100 : nil
         directory = try LogDirectory.open("/data", fileSystem: disk)
         log = try directory.openLog("t-0", config: config).0
     }
@@ -101,7 +101,7 @@ struct LogRun {
         let highWatermark = Int64.random(in: low...log.logEndOffset.rawValue, using: &generator)
         if let checkpoint = log.checkpoint(highWatermark: Offset(highWatermark)) {
             try directory.checkpoint(["t-0": checkpoint])
-            model.noted = max(checkpoint.recoveryPoint, checkpoint.highWatermark)
+            model.checkpointed = max(checkpoint.recoveryPoint, checkpoint.highWatermark)
         }
     }
 
@@ -110,7 +110,7 @@ struct LogRun {
         let target = Int64.random(in: low...log.logEndOffset.rawValue, using: &generator)
         // A batch has at most three records, all of which may go.
         model.durable = min(model.durable, Offset(max(low, target - 3)))
-        model.noted = min(model.noted, model.durable)
+        model.checkpointed = min(model.checkpointed, model.durable)
         model.epoch = model.epoch.next
         let isCut = Offset(target) < log.logEndOffset
         try log.truncate(to: Offset(target))
@@ -135,7 +135,7 @@ struct LogRun {
         let low = log.logStartOffset.rawValue
         guard log.durableOffset.rawValue >= low else { return }
         let limit = Int64.random(in: low...log.durableOffset.rawValue, using: &generator)
-        var survey = log.survey(below: Offset(limit))
+        var survey = log.retentionSnapshot(below: Offset(limit))
         try intervene()
         let policy = RetentionPolicy(
             maxAge: Bool.random(using: &generator) ? .milliseconds(10) : nil,
@@ -165,15 +165,15 @@ struct LogRun {
         case 3: try flush()
         case 4: try checkpoint()
         case 5: try truncate()
-        case 6: try startAnew()
+        case 6: try truncateFully()
         default: break
         }
     }
 
-    mutating func startAnew() throws {
+    mutating func truncateFully() throws {
         let target = Offset(Int64.random(in: 0..<1_000, using: &generator))
         model.epoch = model.epoch.next
-        model.noted = 0
+        model.checkpointed = 0
         newStart = target
         try log.truncateFully(andStartAt: target)
         newStart = nil
@@ -192,12 +192,12 @@ struct LogRun {
         case 32..<36: try truncate()
         case 36: try advanceStart()
         case 37, 38: try retain()
-        case 39: try startAnew()
-        default: try restartInOrder()
+        case 39: try truncateFully()
+        default: try restartCleanly()
         }
     }
 
-    mutating func restartInOrder() throws {
+    mutating func restartCleanly() throws {
         isRestarting = true
         try directory.closeLog(log)
         let isMarked = try directory.close(clean: true)
@@ -234,7 +234,7 @@ struct LogRun {
     mutating func open() throws {
         directory = try LogDirectory.open("/data", fileSystem: disk)
         let (log, report) = try directory.openLog("t-0", config: config)
-        #expect(!report.isDamaged, "seed \(seed): \(report)")
+        #expect(!report.isCorrupt, "seed \(seed): \(report)")
         self.log = log
     }
 

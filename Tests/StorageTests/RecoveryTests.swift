@@ -69,7 +69,7 @@ private func logFiles(_ directory: TemporaryDirectory) throws -> [String] {
     try flip(directory, files[2], at: 300)
     let (again, report) = try reopen(directory)
     #expect(report.outcome != .recovered(truncatedBytes: 0))
-    #expect(!report.isDamaged)
+    #expect(!report.isCorrupt)
     #expect(try logFiles(directory) == Array(files[...2]))
     #expect(try again.isWhole())
     #expect(again.logEndOffset < 90)
@@ -78,7 +78,7 @@ private func logFiles(_ directory: TemporaryDirectory) throws -> [String] {
 }
 
 /// D6, S4: corruption below the recovery point is reported, and never truncated.
-@Test func damageBelowWhatIsKnownIsReportedAndNothingIsCut() throws {
+@Test func corruptionBelowTheCheckpointIsReportedAndNotTruncated() throws {
     for checkpoint in [
         LogCheckpoint(recoveryPoint: 90, highWatermark: 0),
         LogCheckpoint(recoveryPoint: 0, highWatermark: 90),
@@ -95,21 +95,21 @@ private func logFiles(_ directory: TemporaryDirectory) throws -> [String] {
 
         let (again, report) = try reopen(directory, checkpoint: checkpoint)
         let base = Offset(try #require(Int64(last.prefix(20))))
-        guard case .damaged(at: base, let reason) = report.outcome else {
+        guard case .corrupt(at: base, let reason) = report.outcome else {
             Issue.record("\(report.outcome)")
             continue
         }
         #expect(reason.code == .kafkaStorageError)
         #expect(again.logEndOffset == base)
         #expect(try again.isWhole())
-        #expect(throws: LogError.damaged(at: base)) { try again.append(epoch: 1) }
+        #expect(throws: LogError.corrupt(at: base)) { try again.append(epoch: 1) }
         #expect(again.checkpoint(highWatermark: 90) == nil)
         try again.close(clean: true)
         #expect(try files.map { try directory.bytes($0) } == before)
 
         // A clean shutdown in between does not clear the corruption.
         let (third, secondReport) = try reopen(directory, checkpoint: checkpoint, clean: true)
-        #expect(secondReport.isDamaged)
+        #expect(secondReport.isCorrupt)
         // The owner truncates the rest, and continues.
         try third.truncate(to: base)
         try third.append(3, epoch: 2)
@@ -123,7 +123,7 @@ private func logFiles(_ directory: TemporaryDirectory) throws -> [String] {
 
 /// D6: corruption found by a running process is no torn tail, even above the recovery point.
 @Test(arguments: [true, false])
-func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
+func knownCorruptionAboveTheCheckpointIsNotTruncated(isGap: Bool) throws {
     let directory = try TemporaryDirectory()
     let (log, _) = try reopen(directory)
     for _ in 0..<30 { try log.append(3, epoch: 1) }
@@ -131,14 +131,14 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
     let files = try logFiles(directory)
     let last = try #require(files.last)
     let base = Offset(try #require(Int64(last.prefix(20))))
-    try log.markDamaged(at: base)
+    try log.markCorrupt(at: base)
     try log.close(clean: false)
     if isGap { try directory.remove(files[2]) } else { try flip(directory, last, at: 100) }
     let damaged = isGap ? Offset(try #require(Int64(files[2].prefix(20)))) : base
     let before = try logFiles(directory).map { try directory.bytes($0) }
     for _ in 0..<2 {
         let (again, report) = try reopen(directory)
-        #expect(report.isDamaged)
+        #expect(report.isCorrupt)
         #expect(again.logEndOffset == damaged)
         try again.close(clean: false)
         #expect(try logFiles(directory).map { try directory.bytes($0) } == before)
@@ -146,7 +146,7 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
 }
 
 /// D6: the log opens, and ends at the first unreadable batch.
-@Test func aSegmentThatCannotBeReadIsDamage() throws {
+@Test func anUnreadableSegmentEndsTheLog() throws {
     let disk = SimulatedDisk(seed: 5)
     var directory = try LogDirectory.open("/d", fileSystem: disk)
     let (log, _) = try directory.openLog("t-0", config: smallSegments(400))
@@ -162,7 +162,7 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
             code: EIO, count: .max,
             concerns: { operation, path in operation == "read" && path.hasSuffix(name) }))
     let (again, report) = try directory.openLog("t-0", config: smallSegments(400))
-    guard case .damaged(at: base, .io) = report.outcome else {
+    guard case .corrupt(at: base, .io) = report.outcome else {
         Issue.record("\(report.outcome)")
         return
     }
@@ -181,7 +181,7 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
     try flip(directory, files[1], at: 200)
     let (again, report) = try reopen(
         directory, checkpoint: LogCheckpoint(recoveryPoint: 88, highWatermark: 88))
-    #expect(!report.isDamaged)
+    #expect(!report.isCorrupt)
     let finding = try #require(try again.verify())
     let base = Offset(try #require(Int64(files[1].prefix(20))))
     #expect(finding.at >= base && finding.at < base + 9)
@@ -207,7 +207,7 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
             directory, checkpoint: LogCheckpoint(recoveryPoint: 0, highWatermark: floor))
         #expect(again.logEndOffset == gap)
         #expect(try again.isWhole())
-        #expect(report.isDamaged == (floor > 0))
+        #expect(report.isCorrupt == (floor > 0))
         if floor > 0 {
             #expect(try logFiles(directory).count == files.count - 1)
             try again.truncate(to: again.logEndOffset)
@@ -218,12 +218,12 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
     }
 }
 
-@Test func aLogWhoseFilesAreAllGoneIsDamagedIfItIsKnownToHaveHadRecords() throws {
+@Test func aLogWithCheckpointsButNoFilesIsCorrupt() throws {
     let directory = try TemporaryDirectory()
     let (log, report) = try reopen(
         directory, checkpoint: LogCheckpoint(recoveryPoint: 10, highWatermark: 10))
-    #expect(report.outcome == .damaged(at: 0, .missingRecords(from: 0, to: 10)))
-    #expect(throws: LogError.damaged(at: 0)) { try log.append() }
+    #expect(report.outcome == .corrupt(at: 0, .missingRecords(from: 0, to: 10)))
+    #expect(throws: LogError.corrupt(at: 0)) { try log.append() }
     try log.truncate(to: 0)
     try log.append()
 }
@@ -260,7 +260,7 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
                 directory,
                 checkpoint: LogCheckpoint(recoveryPoint: 170, highWatermark: 170),
                 clean: isClean)
-            #expect(!report.isDamaged, "damage \(number)")
+            #expect(!report.isCorrupt, "damage \(number)")
             #expect(try log.texts(maxBytes: 300) == expected)
             let found = try log.offset(forTimestamp: 123, below: .max)
             #expect(found?.0 == 39 && found?.1 == 130)
@@ -282,7 +282,7 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
         config.indexIntervalBytes = interval
         let (log, report) = try Log.open(
             at: directory.path, config: config, afterCleanShutdown: true)
-        #expect(!report.isDamaged)
+        #expect(!report.isCorrupt)
         try log.append(3, epoch: 1, timestamp: 1_000)
         #expect(try log.isWhole(maxBytes: 300))
         let found = try log.offset(forTimestamp: 123, below: .max)
@@ -337,7 +337,7 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
     #expect(report.outcome == .recovered(truncatedBytes: 0))
 }
 
-@Test func leftoversAreRemovedAndStrangersReported() throws {
+@Test func leftoversAreRemovedAndUnexpectedFilesReported() throws {
     let directory = try TemporaryDirectory()
     let (log, _) = try reopen(directory)
     try log.append()
@@ -356,7 +356,7 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
 }
 
 /// S6: after a failed sync memory may have what the disk does not.
-@Test func onlyWhatIsCheckedIsReadAnewFromTheDisk() throws {
+@Test func onlyCheckedSegmentsAreDroppedFromTheCache() throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
     let (log, _) = try reopen(directory)
@@ -384,7 +384,7 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
     disk.fail { $0.operation == "read" && $0.path.hasSuffix(".log") ? EIO : nil }
     let (_, report) = try Log.open(
         at: directory.path, fileSystem: disk, afterCleanShutdown: false)
-    #expect(report.isDamaged)
+    #expect(report.isCorrupt)
     disk.fail(nil)
     let (again, _) = try Log.open(at: directory.path, fileSystem: disk, afterCleanShutdown: false)
     #expect(again.logEndOffset == 1)
@@ -410,11 +410,11 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
         // It may fail to open, or be corrupt if the retry failed too, but its contents must not differ.
         if let (first, report) = try? open() {
             let isAsItWas = first.logEndOffset == 16 && first.epochs == log.epochs
-            #expect(report.isDamaged ? count > 1 : isAsItWas, "read \(failing)")
+            #expect(report.isCorrupt ? count > 1 : isAsItWas, "read \(failing)")
         }
         disk.fail(nil)
         let (second, last) = try open()
-        #expect(!last.isDamaged && second.logEndOffset == 16, "read \(failing)")
+        #expect(!last.isCorrupt && second.logEndOffset == 16, "read \(failing)")
         #expect(second.epochs == log.epochs, "read \(failing)")
     }
 }
@@ -453,7 +453,7 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
                 directory, checkpoint: LogCheckpoint(recoveryPoint: floor, highWatermark: floor),
                 clean: isClean)
         else { continue }
-        #expect(log.logEndOffset >= floor || report.isDamaged, "seed \(seed)")
+        #expect(log.logEndOffset >= floor || report.isCorrupt, "seed \(seed)")
         if !isClean, floor == 0 { #expect(try log.isWhole(), "seed \(seed)") }
         _ = try? log.texts(maxBytes: 500)
         _ = try? log.offset(forTimestamp: 1_001, below: .max)
@@ -464,7 +464,7 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
 }
 
 /// S4, D10: corruption below the log start restores no deleted records.
-@Test func damageBelowTheLogStartBringsNothingBackThatWasDeleted() throws {
+@Test func corruptionBelowTheLogStartRestoresNoDeletedRecords() throws {
     let directory = try TemporaryDirectory()
     let logs = try LogDirectory.open(directory.path)
     let (log, _) = try logs.openLog("t-0")
@@ -480,7 +480,7 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
     for _ in 0..<2 {
         let logs = try LogDirectory.open(directory.path)
         let (log, report) = try logs.openLog("t-0")
-        #expect(report.isDamaged)
+        #expect(report.isCorrupt)
         #expect(log.logStartOffset == log.logEndOffset)
         #expect(logs.checkpoint(of: "t-0").logStartOffset == 20)
         try logs.close(clean: false)

@@ -3,36 +3,36 @@ import Testing
 
 @testable import Storage
 
-@Suite("Decisions about corrupt logs and duplicate copies") struct RecoveryVerdictTests {
+@Suite("Decisions about corrupt logs and duplicate copies") struct RecoveryDecisionTests {
     private func verdict(
         _ cause: RecoveredEnd.Cause, at end: Offset, wasFoundDamaged: Bool = false
-    ) -> RecoveredEnd.Verdict {
+    ) -> RecoveredEnd.Decision {
         RecoveredEnd(offset: end, cause: cause)
-            .verdict(floor: 10, wasFoundDamaged: wasFoundDamaged)
+            .decision(floor: 10, wasFoundCorrupt: wasFoundDamaged)
     }
 
     @Test("Only data above the durable and committed offsets is truncated")
     func tails() {
         for cause in [RecoveredEnd.Cause.badBatch, .gap] {
-            #expect(verdict(cause, at: 10) == .cut)
-            #expect(verdict(cause, at: 9) == .damaged)
+            #expect(verdict(cause, at: 10) == .truncate)
+            #expect(verdict(cause, at: 9) == .corrupt)
         }
-        #expect(verdict(.endOfFiles, at: 10) == .whole)
-        #expect(verdict(.endOfFiles, at: 9) == .damaged)
+        #expect(verdict(.endOfFiles, at: 10) == .intact)
+        #expect(verdict(.endOfFiles, at: 9) == .corrupt)
     }
 
     @Test("Unreadable data, or corruption found by a running process, is never truncated")
     func noCrash() {
-        #expect(verdict(.unreadable, at: 20) == .damaged)
-        #expect(verdict(.badBatch, at: 20, wasFoundDamaged: true) == .damaged)
-        #expect(verdict(.gap, at: 20, wasFoundDamaged: true) == .damaged)
-        #expect(verdict(.endOfFiles, at: 20, wasFoundDamaged: true) == .whole)
+        #expect(verdict(.unreadable, at: 20) == .corrupt)
+        #expect(verdict(.badBatch, at: 20, wasFoundDamaged: true) == .corrupt)
+        #expect(verdict(.gap, at: 20, wasFoundDamaged: true) == .corrupt)
+        #expect(verdict(.endOfFiles, at: 20, wasFoundDamaged: true) == .intact)
     }
 
     private func start(
         first: Offset, noted: Offset?, end: Offset = 20, isEndDamaged: Bool = false
     ) -> RecoveredStart {
-        RecoveredStart(first: first, noted: noted, end: end, isEndDamaged: isEndDamaged)
+        RecoveredStart(first: first, checkpointed: noted, end: end, isEndCorrupt: isEndDamaged)
     }
 
     @Test("A log starts at its checkpointed start, unless that is impossible")
@@ -41,12 +41,12 @@ import Testing
         #expect(start(first: 5, noted: 8).offset == 8)
         // Above the log end: either the checkpoint is wrong, or the records are lost.
         let untrue = start(first: 5, noted: 21)
-        #expect(untrue.offset == 5 && untrue.isNoteUntrue && !untrue.isDamaged)
+        #expect(untrue.offset == 5 && untrue.isCheckpointInvalid && !untrue.isCorrupt)
         let lost = start(first: 5, noted: 21, isEndDamaged: true)
-        #expect(lost.offset == 20 && !lost.isNoteUntrue)
+        #expect(lost.offset == 20 && !lost.isCheckpointInvalid)
         // The records between the checkpointed start and the first segment are missing.
         let late = start(first: 5, noted: 3)
-        #expect(late.offset == 5 && late.isDamaged)
+        #expect(late.offset == 5 && late.isCorrupt)
     }
 
     // MARK: Copies
@@ -57,9 +57,9 @@ import Testing
         epoch: Int64, moves: Int64 = 0, isFromFile: Bool = true, isWanted: Bool = true,
         isTopicDeleted: Bool = false, isLedElsewhere: Bool = false, hasRecords: Bool = true,
         hadRecords: Bool = false
-    ) -> LogCopyVerdict.Found {
+    ) -> LogCopyDecision.Found {
         .log(
-            LogCopyVerdict.Copy(
+            LogCopyDecision.Copy(
                 identity: LogIdentity(
                     topicID: topic,
                     order: LogCopyOrder(brokerEpoch: BrokerEpoch(epoch), moves: moves),
@@ -71,40 +71,40 @@ import Testing
     @Test("After a move the copy with the higher move count wins, and the other is deleted")
     func moved() {
         #expect(
-            LogCopyVerdict.verdicts(on: [copy(epoch: 3, moves: 1), copy(epoch: 3, moves: 2)])
+            LogCopyDecision.decisions(for: [copy(epoch: 3, moves: 1), copy(epoch: 3, moves: 2)])
                 == [.delete, .use])
         // If only the checkpoint identifies the older copy, it may be another log.
         #expect(
-            LogCopyVerdict.verdicts(on: [
+            LogCopyDecision.decisions(for: [
                 copy(epoch: 3, moves: 1, isFromFile: false), copy(epoch: 3, moves: 2),
-            ]) == [.setAside, .use])
+            ]) == [.quarantine, .use])
     }
 
     @Test("A recreated log wins, unless it is empty and no other broker has the records")
-    func madeAnew() {
+    func recreated() {
         let old = copy(epoch: 3)
-        #expect(LogCopyVerdict.verdicts(on: [old, copy(epoch: 4)]) == [.setAside, .use])
+        #expect(LogCopyDecision.decisions(for: [old, copy(epoch: 4)]) == [.quarantine, .use])
         #expect(
-            LogCopyVerdict.verdicts(on: [old, copy(epoch: 4, hasRecords: false)])
-                == [.use, .setAside])
+            LogCopyDecision.decisions(for: [old, copy(epoch: 4, hasRecords: false)])
+                == [.use, .quarantine])
         for newest in [
             copy(epoch: 4, isLedElsewhere: true, hasRecords: false),
             copy(epoch: 4, hasRecords: false, hadRecords: true),
         ] {
-            #expect(LogCopyVerdict.verdicts(on: [old, newest]) == [.setAside, .use])
+            #expect(LogCopyDecision.decisions(for: [old, newest]) == [.quarantine, .use])
         }
     }
 
     @Test("Nothing is used or removed while one copy's identity is unreadable")
     func unreadable() {
-        #expect(LogCopyVerdict.verdicts(on: [copy(epoch: 3), .unreadable]) == [.leave, .leave])
-        #expect(LogCopyVerdict.verdicts(on: []) == [])
+        #expect(LogCopyDecision.decisions(for: [copy(epoch: 3), .unreadable]) == [.leave, .leave])
+        #expect(LogCopyDecision.decisions(for: []) == [])
     }
 
     @Test("A deleted topic's copy loses to a wanted one")
     func deletedTopic() {
         #expect(
-            LogCopyVerdict.verdicts(on: [
+            LogCopyDecision.decisions(for: [
                 copy(epoch: 9, isWanted: false, isTopicDeleted: true), copy(epoch: 3),
             ]) == [.delete, .use])
     }

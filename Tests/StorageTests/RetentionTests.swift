@@ -9,7 +9,7 @@ import Testing
 private func retain(
     _ log: Log, _ policy: RetentionPolicy, now: Int64, below limit: Offset? = nil
 ) throws -> Int {
-    var survey = log.survey(below: limit ?? log.durableOffset)
+    var survey = log.retentionSnapshot(below: limit ?? log.durableOffset)
     guard let start = try survey.start(by: policy, now: now),
         let start = try log.confirm(start, by: survey),
         let ticket = try log.prepareStart(start)
@@ -129,14 +129,14 @@ struct RetentionTests {
         #expect(try log.isWhole() && log.logStartOffset == 10)
         try directory.closeLog(log)
         let (reopened, report) = try directory.openLog("t-0", config: smallSegments(150))
-        #expect(!report.isDamaged)
+        #expect(!report.isCorrupt)
         #expect(reopened.logStartOffset == 10 && reopened.logEndOffset == 11)
         #expect(reopened.latestEpoch == 0)
     }
 
     @Test("The active segment is kept if it has grown since the snapshot")
     func grown() throws {
-        var survey = log.survey(below: 10)
+        var survey = log.retentionSnapshot(below: 10)
         let start = try #require(try survey.start(by: byAge(1), now: 1_000_000))
         #expect(start == 10)
         try log.append(size: 5, timestamp: 1_000_000)
@@ -146,7 +146,7 @@ struct RetentionTests {
         let wide = try directory.openLog("u-0", config: smallSegments(1_000)).0
         try wide.append(timestamp: 1)
         try wide.flush()
-        survey = wide.survey(below: 1)
+        survey = wide.retentionSnapshot(below: 1)
         let end = try #require(try survey.start(by: byAge(1), now: 1_000_000))
         try wide.append(timestamp: 1_000_000)
         #expect(try wide.confirm(end, by: survey) == 0)
@@ -204,7 +204,7 @@ struct RetentionTests {
         #expect(names.filter { $0.hasSuffix(".log.deleted") }.count == 4)
         let copy = try temporary.copy()
         let (log, report) = try LogDirectory.open(copy.path).openLog("t-0")
-        #expect(log.logStartOffset == 4 && !report.isDamaged)
+        #expect(log.logStartOffset == 4 && !report.isCorrupt)
         #expect(report.removedFiles.filter { $0.hasSuffix(".deleted") }.count == 4)
         #expect(try segments(copy) == Array(4..<10))
     }
@@ -225,7 +225,7 @@ struct RetentionTests {
     }
 
     @Test("Pending renames do not affect a fully truncated log")
-    func startedAnew() throws {
+    func fullyTruncated() throws {
         let ticket = try #require(try log.prepareStart(4))
         try ticket.perform()
         let retired = try #require(log.completeStart(ticket))
@@ -324,7 +324,7 @@ struct RollingTests {
         directory = try LogDirectory.open("/data", fileSystem: disk)
         let report: RecoveryReport
         (log, report) = try directory.openLog("t-0", config: smallSegments(150))
-        #expect(!report.isDamaged, "seed \(seed), call \(calls): \(report)")
+        #expect(!report.isCorrupt, "seed \(seed), call \(calls): \(report)")
         #expect(log.logStartOffset >= start, "seed \(seed), call \(calls)")
         #expect(
             [0, keptToEnd ? 10 : 4].contains(log.logStartOffset), "seed \(seed), call \(calls)")

@@ -4,7 +4,7 @@ import Records
 import Storage
 import Testing
 
-@Suite struct SiftTests {
+@Suite struct FilteredReadTests {
     /// 40 batches of 3 records in several segments; the timestamps of a batch begin at ten times its number.
     private func makeLog(in directory: TemporaryDirectory) throws -> Log {
         let (log, _) = try Log.open(
@@ -13,27 +13,27 @@ import Testing
         return log
     }
 
-    private func settle(_ read: LogRead<SiftedBatches>, in log: Log) throws -> SiftedBatches? {
+    private func settle(_ read: LogRead<FilteredRead>, in log: Log) throws -> FilteredRead? {
         switch read {
-        case .found(let sifted): sifted
+        case .found(let filtered): filtered
         case .needsDisk(let cold): try settle(try log.resume(cold.perform()), in: log)
         }
     }
 
     /// Scans step by step, and returns the base offsets of the kept batches and the bytes read.
-    private func sift(
+    private func scan(
         _ log: Log, _ filter: RecordFilter, from start: Offset = 0, readable: Offset = 120,
         maxReadBytes: Int = 1 << 20
     ) throws -> (kept: [Offset], readBytes: Int) {
         var (kept, readBytes, offset) = ([Offset](), 0, start)
-        while let sifted = try settle(
-            try log.sift(
+        while let filtered = try settle(
+            try log.readFiltered(
                 from: offset, below: readable, readable: readable, filter: filter,
                 maxReadBytes: maxReadBytes, maxKeptBytes: 1 << 20), in: log)
         {
-            try #require(sifted.end > offset)
-            kept += try RecordBatches.headers(of: sifted.batches).map(\.baseOffset)
-            (readBytes, offset) = (readBytes + sifted.readBytes, sifted.end)
+            try #require(filtered.end > offset)
+            kept += try RecordBatches.headers(of: filtered.batches).map(\.baseOffset)
+            (readBytes, offset) = (readBytes + filtered.readBytes, filtered.end)
         }
         return (kept, readBytes)
     }
@@ -44,10 +44,10 @@ import Testing
         let log = try makeLog(in: directory)
         var filter = RecordFilter()
         filter.text = Array("record 11".utf8)
-        let (kept, readBytes) = try sift(log, filter, maxReadBytes: maxReadBytes)
+        let (kept, readBytes) = try scan(log, filter, maxReadBytes: maxReadBytes)
         #expect(kept == [9, 108, 111, 114, 117])
         #expect(Int64(readBytes) == log.approximateBytes(from: 0, below: 120))
-        #expect(try sift(log, filter, from: 11, readable: 111).kept == [9, 108])
+        #expect(try scan(log, filter, from: 11, readable: 111).kept == [9, 108])
     }
 
     @Test func theIndexLeadsPastWhatIsTooOld() throws {
@@ -55,12 +55,12 @@ import Testing
         let log = try makeLog(in: directory)
         var filter = RecordFilter()
         filter.fromTime = 382
-        let (kept, readBytes) = try sift(log, filter)
+        let (kept, readBytes) = try scan(log, filter)
         #expect(kept == [114, 117])
         #expect(readBytes < 700)
     }
 
-    @Test func aDamagedBatchIsAnErrorAndNoMiss() throws {
+    @Test func aCorruptBatchIsAnErrorAndNotAMiss() throws {
         let directory = try TemporaryDirectory()
         let log = try makeLog(in: directory)
         let name = "00000000000000000000.log"
@@ -68,6 +68,6 @@ import Testing
         try [UInt8(0)].withUnsafeBytes { try file.write($0, at: 80) }
         var filter = RecordFilter()
         filter.text = Array("absent".utf8)
-        #expect(throws: LogError.self) { try sift(log, filter) }
+        #expect(throws: LogError.self) { try scan(log, filter) }
     }
 }

@@ -24,7 +24,7 @@ import Testing
         #expect(logs.checkpoint(of: folder.name).highWatermark == 9)
         #expect(try logs.identity(of: folder.name)?.topicID == id)
         let (log, report) = try logs.openLog(folder.name, config: smallSegments())
-        #expect(!report.isDamaged)
+        #expect(!report.isCorrupt)
         #expect(log.logStartOffset == 2 && log.logEndOffset == 10)
         #expect(try log.isWhole())
         try logs.closeLog(log)
@@ -37,7 +37,7 @@ import Testing
         let folder = PartitionFolder(topic: topic, partition: 3)
         let first = try LogDirectory.open(directory.path)
         try makeLog(folder, in: first)
-        let strays = try first.setAside([folder])
+        let strays = try first.quarantine([folder])
         #expect(try first.partitionFolders() == [])
         #expect(first.checkpoint(of: folder.name) == LogCheckpoint())
         // The name is free.
@@ -54,7 +54,7 @@ import Testing
         let extent = second.extent(of: stray.name)
         #expect(extent.lastEpoch == 7 && extent.logEndOffset == 10 && extent.size > 0)
         let other = PartitionFolder(topic: "other", partition: 3)
-        try second.bringBack(stray, as: other)
+        try second.restore(stray, as: other)
         #expect(try second.strays() == [])
         try expectLog(other, in: second)
     }
@@ -71,8 +71,8 @@ import Testing
             try makeLog(folder, in: first)
             disk.failPower(after: step)
             do {
-                let strays = try first.setAside([folder])
-                try first.bringBack(try #require(strays.first), as: folder)
+                let strays = try first.quarantine([folder])
+                try first.restore(try #require(strays.first), as: folder)
                 isDone = !disk.isDown
             } catch {
                 #expect(disk.isDown, "step \(step): \(error)")
@@ -80,7 +80,7 @@ import Testing
             disk.restart()
             let second = try LogDirectory.open("/data", fileSystem: disk)
             try second.forgetDeleted()
-            for stray in try second.strays() { try second.bringBack(stray, as: folder) }
+            for stray in try second.strays() { try second.restore(stray, as: folder) }
             #expect(try second.partitionFolders() == [folder], "step \(step)")
             try expectLog(folder, in: second)
             step += 1
@@ -89,7 +89,7 @@ import Testing
     }
 
     @Test("A log's identity survives a corrupt partition.metadata")
-    func damagedMetadata() throws {
+    func corruptMetadata() throws {
         let directory = try TemporaryDirectory()
         let folder = PartitionFolder(topic: "t", partition: 0)
         let first = try LogDirectory.open(directory.path)
@@ -117,7 +117,8 @@ import Testing
         let noted = PartitionMetadata(topicID: id, brokerEpoch: 5)
         func choose(_ topic: TopicID, _ epoch: Int, _ noted: PartitionMetadata?) -> TopicID? {
             let text = "version: 0\ntopic_id: \(topic)\nbroker_epoch: \(epoch)\n"
-            return PartitionMetadata.choose(file: Array(text.utf8), noted: noted)?.metadata.topicID
+            return PartitionMetadata.choose(file: Array(text.utf8), checkpointed: noted)?.metadata
+                .topicID
         }
         #expect(choose(other, 5, nil) == other)
         #expect(choose(id, 5, noted) == id)
@@ -127,8 +128,9 @@ import Testing
         #expect(choose(other, 6, noted) == other)
         // A file with a checksum always wins.
         let file = PartitionMetadata(topicID: other, brokerEpoch: 5).encoded
-        #expect(PartitionMetadata.choose(file: file, noted: noted)?.metadata.topicID == other)
-        #expect(PartitionMetadata.choose(file: nil, noted: nil) == nil)
+        #expect(
+            PartitionMetadata.choose(file: file, checkpointed: noted)?.metadata.topicID == other)
+        #expect(PartitionMetadata.choose(file: nil, checkpointed: nil) == nil)
     }
 
     @Test("A lost log's replacement is corrupt until truncated, even without checkpoints")
@@ -137,16 +139,16 @@ import Testing
         let folder = PartitionFolder(topic: "t", partition: 0)
         var logs = try LogDirectory.open(directory.path)
         var (log, report) = try logs.createMissingLog(folder, topicID: id)
-        #expect(report.isDamaged)
+        #expect(report.isCorrupt)
         try logs.closeLog(log)
         #expect(try logs.close(clean: true))
         logs = try LogDirectory.open(directory.path)
         (log, report) = try logs.openLog("t-0")
-        #expect(report.isDamaged)
-        try log.cutDamage(at: 0)
+        #expect(report.isCorrupt)
+        try log.truncateCorruption(at: 0)
         try logs.closeLog(log)
         #expect(try logs.close(clean: true))
         logs = try LogDirectory.open(directory.path)
-        #expect(try !logs.openLog("t-0").1.isDamaged)
+        #expect(try !logs.openLog("t-0").1.isCorrupt)
     }
 }

@@ -15,7 +15,7 @@ import Testing
 
     private func config(_ segmentBytes: Int = 400) -> LogConfig {
         var config = smallSegments(segmentBytes)
-        config.fillsAheadFrom = 0
+        config.zeroFillThreshold = 0
         return config
     }
 
@@ -63,11 +63,11 @@ import Testing
             let opened = try? directory.openLog("t-0", config: config(), options: options)
             test.disk.fail(nil)
             if let (found, report) = opened {
-                #expect(!report.isDamaged && found.epochs == log.epochs, "read \(failing)")
+                #expect(!report.isCorrupt && found.epochs == log.epochs, "read \(failing)")
             }
             #expect(try test.disk.size(of: marker) == nil, "read \(failing)")
             let (again, report) = try test.restart().openLog("t-0", config: config())
-            #expect(!report.isDamaged && again.logEndOffset == 16, "read \(failing)")
+            #expect(!report.isCorrupt && again.logEndOffset == 16, "read \(failing)")
             #expect(try again.epochs == log.epochs && again.isWhole(), "read \(failing)")
         }
     }
@@ -109,10 +109,10 @@ import Testing
     func preallocatedZerosAreNoCorruptionAfterTheMarker(isEmptyMarker: Bool) throws {
         let (_, log) = try fill(segmentBytes: 10_000)
         try #require(log.active.hasReserve)
-        try log.markDamaged(at: 0)
+        try log.markCorrupt(at: 0)
         if isEmptyMarker { try disk.open(marker, .create).sync() }
         let (again, report) = try restart().openLog("t-0")
-        #expect(!report.isDamaged && again.logEndOffset == 16)
+        #expect(!report.isCorrupt && again.logEndOffset == 16)
         #expect(try disk.size(of: marker) == nil)
     }
 
@@ -123,9 +123,9 @@ import Testing
         let file = try log.active.open()
         try file.write(array: [UInt8](repeating: 0, count: log.active.size - end), at: end)
         try log.flush()
-        try log.markDamaged(at: 16)
+        try log.markCorrupt(at: 16)
         let (again, report) = try restart().openLog("t-0")
-        #expect(report.isDamaged && again.logEndOffset == 16)
+        #expect(report.isCorrupt && again.logEndOffset == 16)
     }
 
     @Test(arguments: [[], [EpochCache.Entry(epoch: 4, startOffset: 12)]])
@@ -134,7 +134,7 @@ import Testing
         try first.checkpoint(["t-0": checkpoint(log)])
         try disk.replaceFile(EpochCache.fileName, in: "/d/t-0", with: EpochCache(entries).encoded)
         let (again, report) = try restart().openLog("t-0")
-        #expect(!report.isDamaged && again.epochs == log.epochs)
+        #expect(!report.isCorrupt && again.epochs == log.epochs)
     }
 
     @Test func aFirstBatchWithoutAnEpochIsCorrupt() throws {
@@ -144,7 +144,7 @@ import Testing
         try disk.remove(epochFile)
         _ = try disk.syncFileSystem("/d")
         let (again, report) = try restart().openLog("t-0")
-        #expect(report.isDamaged && again.logEndOffset == 0)
+        #expect(report.isCorrupt && again.logEndOffset == 0)
     }
 
     /// Byte 70 is in the first batch's records, and byte 16 is its version.
@@ -157,8 +157,8 @@ import Testing
         disk.flip(3, at: position, of: log.active.path)
         let (again, report) = try restart().openLog("t-0")
         #expect(try disk.size(of: log.active.path) == size)
-        #expect(report.isDamaged == (position == 16))
-        guard !report.isDamaged else { return }
+        #expect(report.isCorrupt == (position == 16))
+        guard !report.isCorrupt else { return }
         #expect(try again.logStartOffset == 8 && again.logEndOffset == 16 && again.isWhole())
     }
 }

@@ -44,7 +44,7 @@ package final class FaultyDisk: FileSystem, @unchecked Sendable {
         var timeoutCount = 0
         var calls: [String] = []
         var diskReadCount = 0
-        var damagesReads = false
+        var corruptsReads = false
         var spaces: [String: FileSystemSpace] = [:]
     }
 
@@ -126,9 +126,9 @@ package final class FaultyDisk: FileSystem, @unchecked Sendable {
     }
 
     /// Whether the first byte of every read is corrupted.
-    package var damagesReads: Bool {
-        get { condition.withLock { state.damagesReads } }
-        set { condition.withLock { state.damagesReads = newValue } }
+    package var corruptsReads: Bool {
+        get { condition.withLock { state.corruptsReads } }
+        set { condition.withLock { state.corruptsReads = newValue } }
     }
 
     // MARK: Observations
@@ -317,7 +317,7 @@ private final class FaultyFile: File {
     ) throws(FileError) -> Int {
         try disk.check("read", path)
         let count = try file.read(into: buffer, at: position)
-        if disk.damagesReads, count > 0 { buffer[0] ^= 0x55 }
+        if disk.corruptsReads, count > 0 { buffer[0] ^= 0x55 }
         return count
     }
 

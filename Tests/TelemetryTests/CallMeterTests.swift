@@ -11,8 +11,8 @@ struct CallMeterTests {
         let meters = CallMeters(protocol: "kafka", methods: ["Fetch", "Produce"])
         let loops = [Loop(), Loop()]
         for loop in loops {
-            meters.meter(of: loop).ended(1, nanoseconds: 2_000_000)
-            meters.meter(of: loop).failed(1, "NOT_LEADER_OR_FOLLOWER")
+            meters.meter(of: loop).recordCompletion(1, nanoseconds: 2_000_000)
+            meters.meter(of: loop).recordError(1, "NOT_LEADER_OR_FOLLOWER")
         }
         var samples = MetricSamples()
         meters.collect(into: &samples)

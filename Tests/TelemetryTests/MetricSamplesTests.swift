@@ -8,7 +8,7 @@ import Testing
 struct MetricSamplesTests {
     private let size = Metric.gauge("log_bytes", "How large logs are.")
 
-    @Test func theSamplesOfAMetricStandTogetherBelowItsHelpAndType() {
+    @Test func samplesAreGroupedBelowTheirHelpAndType() {
         var samples = MetricSamples()
         samples.add(size, 5, [("topic", "a")])
         samples.add(Metric.counter("calls_total", "Calls."), 1)
@@ -26,20 +26,20 @@ struct MetricSamplesTests {
                 """)
     }
 
-    @Test func whatStrangersNameThingsEndsNoLineAndNoLabel() {
+    @Test func untrustedLabelValuesAreEscaped() {
         var samples = MetricSamples()
         samples.add(size, 1, [("topic", "a\"b\\c\nd")])
         #expect("\(samples)".hasSuffix(#"log_bytes{topic="a\"b\\c\nd"} 1"# + "\n"))
     }
 
-    @Test func numbersThatAreNoneHavePrometheusNames() {
+    @Test func nonFiniteValuesUsePrometheusNames() {
         var samples = MetricSamples()
         samples.add(size, Double.infinity)
         samples.add(size, Double.nan, [("topic", "a")])
         #expect("\(samples)".hasSuffix("log_bytes +Inf\nlog_bytes{topic=\"a\"} NaN\n"))
     }
 
-    @Test func aHistogramCountsEachTimeInItsStepAndInAllAbove() {
+    @Test func histogramBucketsAreCumulative() {
         var histogram = DurationHistogram.prometheus
         for time in [Duration.microseconds(100), .microseconds(101), .seconds(31)] {
             histogram.add(time)
@@ -67,7 +67,7 @@ struct MetricsRegistryTests {
         return "\(samples)"
     }
 
-    @Test func whoeverAsksForTheSameCounterCountsTheSameThing() {
+    @Test func countersWithTheSameNameShareTheirValue() {
         let registry = MetricsRegistry()
         let metric = Metric.counter("elections_total", "Elections.")
         registry.counter(metric, [("reason", "fenced")]).increment()
@@ -83,20 +83,20 @@ struct MetricsRegistryTests {
                 """)
     }
 
-    @Test func whatLibrariesMeasureGetsANameThatPrometheusTakes() {
+    @Test func libraryMetricNamesAreSanitized() {
         let registry = MetricsRegistry()
         Gauge(label: "http.pool-size", factory: registry).record(4)
         #expect(page(of: registry).hasSuffix("http_pool_size 4.0\n"))
     }
 
-    @Test func aNameHasOneTypeWhateverElseIsMeasuredUnderIt() {
+    @Test func aMetricNameHasOnlyOneType() {
         let registry = MetricsRegistry()
         Counter(label: "work", factory: registry).increment()
         Gauge(label: "work", factory: registry).record(7)
         #expect(page(of: registry).hasSuffix("# TYPE work counter\nwork 1\n"))
     }
 
-    @Test func whatIsDestroyedIsToldNoMore() {
+    @Test func destroyedMetricsAreNoLongerExported() {
         let registry = MetricsRegistry()
         let gauge = Gauge(label: "work", factory: registry)
         gauge.record(7)

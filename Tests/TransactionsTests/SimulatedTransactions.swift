@@ -60,7 +60,7 @@ final class SimulatedTransactions {
     private let brokenRule: BrokenRule?
     /// Transaction version 1, in which producers' requests are never delayed, because it cannot detect that.
     private let keepsEpoch: Bool
-    private var time = Moment(now: .zero, wallClock: 0)
+    private var time = CoordinatorTime(now: .zero, wallClock: 0)
     /// The probability of each fault in percent, derived from the seed.
     private let rates: (late: Int, coordinator: Int, leader: Int, givingUp: Int)
     private var isHealed = false
@@ -73,7 +73,7 @@ final class SimulatedTransactions {
     private var log: [StoredRecord] = []
     private var committedCount = 0
     private var held: [(end: Int, tell: () -> Void)] = []
-    private var calls: [(Result<TransactionAnswer, Failure>) -> Void] = []
+    private var calls: [(Result<TransactionResponse, Failure>) -> Void] = []
     /// The markers that have not been acknowledged to the coordinator.
     private var unconfirmed: [(markers: Markers, left: Set<Participant>)] = []
 
@@ -122,7 +122,7 @@ final class SimulatedTransactions {
     }
 
     private func step() {
-        time = Moment(now: time.now + .milliseconds(10), wallClock: time.wallClock + 10)
+        time = CoordinatorTime(now: time.now + .milliseconds(10), wallClock: time.wallClock + 10)
         take(coordinator.tick(at: time))
         if chance(25) { commitLog() }
         if chance(50) { resendMarkers() }
@@ -153,15 +153,17 @@ final class SimulatedTransactions {
 
     private func ask(
         _ request: TransactionRequest,
-        _ answer: @escaping (Result<TransactionAnswer, Failure>) -> Void
+        _ answer: @escaping (Result<TransactionResponse, Failure>) -> Void
     ) {
         calls.append(answer)
-        take(coordinator.perform(request, for: "t", CallNumber(UInt64(calls.count - 1)), at: time))
+        take(
+            coordinator.perform(
+                request, for: "t", PendingRequestID(UInt64(calls.count - 1)), at: time))
     }
 
     private func take(_ output: TransactionOutput) {
         log += output.records
-        for (call, result) in output.answers {
+        for (call, result) in output.responses {
             held.append((log.count, { self.calls[Int(call.number)](result) }))
         }
         for markers in output.markers {
@@ -185,7 +187,7 @@ final class SimulatedTransactions {
         committedCount = log.count
         coordinatorEpoch += 1
         for record in log { try? coordinator.replay(record) }
-        take(coordinator.loaded(at: time))
+        take(coordinator.finishLoading(at: time))
     }
 
     private func resendMarkers() {
@@ -273,7 +275,7 @@ final class SimulatedTransactions {
             return
         }
         partition.isAsking = true
-        partition.gate.ask(for: entry)
+        partition.gate.startVerification(for: entry)
         var isAnswered = false
         let leaderEpoch = partition.leaderEpoch
         send { [self] in
@@ -285,8 +287,11 @@ final class SimulatedTransactions {
                 send { [self] in
                     guard !isAnswered, leaderEpoch == partition.leaderEpoch else { return }
                     (isAnswered, partition.isAsking) = (true, false)
-                    if brokenRule == .overtakenAnswersCount { partition.gate.ask(for: entry) }
-                    partition.gate.answered(for: entry, number: try? result.get().number)
+                    if brokenRule == .overtakenAnswersCount {
+                        partition.gate.startVerification(for: entry)
+                    }
+                    partition.gate.completeVerification(
+                        for: entry, number: try? result.get().number)
                     if case .failure = result { return answer(false) }
                     if partition.gate.number(of: entry) != nil { append() }
                 }

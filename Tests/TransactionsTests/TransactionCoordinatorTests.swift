@@ -5,25 +5,25 @@ import Testing
 @testable import Transactions
 
 /// A coordinator of the transactional id "t", whose records are committed immediately.
-private struct Bench {
+private struct Fixture {
     var coordinator = TransactionCoordinator()
-    var time = Moment(now: .zero, wallClock: 1_000)
+    var time = CoordinatorTime(now: .zero, wallClock: 1_000)
     var log: [StoredRecord] = []
     var markers: [Markers] = []
-    var answers: [UInt64: Result<TransactionAnswer, Failure>] = [:]
+    var answers: [UInt64: Result<TransactionResponse, Failure>] = [:]
     var calls: UInt64 = 0
     var spareID: Int64 = 100
 
     mutating func take(_ output: TransactionOutput) {
         log += output.records
         markers += output.markers
-        for (call, result) in output.answers { answers[call.number] = result }
+        for (call, result) in output.responses { answers[call.number] = result }
     }
 
     /// `nil` while the request waits.
-    mutating func ask(_ request: TransactionRequest) -> Result<TransactionAnswer, Failure>? {
+    mutating func ask(_ request: TransactionRequest) -> Result<TransactionResponse, Failure>? {
         calls += 1
-        take(coordinator.perform(request, for: "t", CallNumber(calls), at: time))
+        take(coordinator.perform(request, for: "t", PendingRequestID(calls), at: time))
         return answers[calls]
     }
 
@@ -55,14 +55,15 @@ private struct Bench {
     }
 
     mutating func wait(_ duration: Duration) {
-        time = Moment(now: time.now + duration, wallClock: time.wallClock + duration.milliseconds)
+        time = CoordinatorTime(
+            now: time.now + duration, wallClock: time.wallClock + duration.milliseconds)
         take(coordinator.tick(at: time))
     }
 
     mutating func takeOver() throws {
         (coordinator, markers) = (TransactionCoordinator(), [])
         for record in log { try coordinator.replay(record) }
-        take(coordinator.loaded(at: time))
+        take(coordinator.finishLoading(at: time))
     }
 
     var state: String? { coordinator.transactions["t"]?.stateName }
@@ -78,7 +79,7 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
 @Suite struct TransactionCoordinatorTests {
     @Test("T6, T7: a decision outlives its coordinator, and reaches all participants")
     func decision() throws {
-        var bench = Bench()
+        var bench = Fixture()
         let producer = try bench.open()
         try bench.perform(.add([.group("g")], by: producer))
         let next = try bench.perform(commit(producer))
@@ -93,7 +94,7 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
 
     @Test("T8: a retried commit succeeds and leaves the next transaction open")
     func lateCommit() throws {
-        var bench = Bench()
+        var bench = Fixture()
         let producer = try bench.open()
         let next = try bench.perform(commit(producer))
         bench.writeMarkers()
@@ -113,7 +114,7 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
     @Test(
         "T14: a reinitialized producer still learns that its last transaction committed")
     func commitAfterRenewal() throws {
-        var bench = Bench()
+        var bench = Fixture()
         let producer = try bench.open()
         try bench.perform(commit(producer))
         bench.writeMarkers()
@@ -125,7 +126,7 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
 
     @Test("T5, E5: a second producer initializes only after the first one's transaction aborts")
     func fencing() throws {
-        var bench = Bench()
+        var bench = Fixture()
         let zombie = try bench.open()
         let early = bench.ask(bench.initialization())
         #expect(early == nil && bench.markers.map(\.decision.commits) == [false])
@@ -139,7 +140,7 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
 
     @Test("T12, E8: a transaction is aborted at its timeout, also after a failover")
     func timeout() throws {
-        var bench = Bench()
+        var bench = Fixture()
         let producer = try bench.open()
         bench.wait(.seconds(59))
         try bench.takeOver()
@@ -157,10 +158,10 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
     }
 
     @Test func theNextTransactionWaitsForTheLastOneButNotForEver() throws {
-        var bench = Bench()
+        var bench = Fixture()
         let next = try bench.perform(commit(try bench.open()))
         let early = bench.ask(.add([first], by: next))
-        bench.wait(TransactionCoordinator.patience)
+        bench.wait(TransactionCoordinator.parkTimeout)
         guard case .failure(let error)? = bench.answers[bench.calls] else {
             throw CancellationError()
         }
@@ -171,7 +172,7 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
     }
 
     @Test func inKafkasFirstFormTheEpochStays() throws {
-        var bench = Bench()
+        var bench = Fixture()
         let producer = try bench.open()
         try bench.perform(.verify(first, by: producer))
         let stranger = bench.refusal(.verify(.group("g"), by: producer))
@@ -187,7 +188,7 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
     }
 
     @Test func aProducerGetsAnotherIDWhenItsEpochsAreUsedUp() throws {
-        var bench = Bench()
+        var bench = Fixture()
         let old = ProducerEpoch(id: 7, epoch: .max - 1)
         bench.log = [Transaction.record(Transaction(producer: old, timeout: .seconds(60)), of: "t")]
         bench.time.wallClock = 0
@@ -199,8 +200,8 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
         #expect(bench.markers.map(\.decision.producer) == [ProducerEpoch(id: 7, epoch: .max)])
     }
 
-    @Test func whatMakesNoSenseIsRefusedAndChangesNothing() throws {
-        var bench = Bench()
+    @Test func invalidRequestsAreRejectedAndChangeNothing() throws {
+        var bench = Fixture()
         var refusals = [
             bench.refusal(commit(ProducerEpoch(id: 1, epoch: 0))), bench.refusal(.abort),
             bench.refusal(.initialize(timeout: .seconds(901), resuming: nil, spareID: 1)),
@@ -218,15 +219,15 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
     }
 
     @Test func anIDThatIsNotUsedIsForgotten() throws {
-        var bench = Bench()
+        var bench = Fixture()
         try bench.perform(bench.initialization())
         bench.wait(TransactionSettings().expiration)
         try bench.takeOver()
         #expect(bench.state == nil && bench.coordinator.nextDeadline == nil)
     }
 
-    @Test func damagedRecordsAreRefusedOrReadButNeverTrap() throws {
-        var bench = Bench()
+    @Test func corruptRecordsNeverTrap() throws {
+        var bench = Fixture()
         try bench.perform(commit(try bench.open()))
         var generator = SeededGenerator(seed: 1)
         var refused = 0
@@ -236,7 +237,7 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
             record.value?[index] = .random(in: 0...255, using: &generator)
             var coordinator = TransactionCoordinator()
             do { try coordinator.replay(record) } catch { refused += 1 }
-            _ = coordinator.loaded(at: bench.time)
+            _ = coordinator.finishLoading(at: bench.time)
         }
         #expect(refused > 0)
     }

@@ -26,7 +26,7 @@ struct TransactionLimitTests {
     private let open = makeQuota(20_000)
     private var coordinator: TransactionCoordinator
     private var log: [StoredRecord] = []
-    private var time = Moment(now: .zero, wallClock: 1_000)
+    private var time = CoordinatorTime(now: .zero, wallClock: 1_000)
 
     init() {
         coordinator = TransactionCoordinator(quota: ids, transactionQuota: open)
@@ -35,10 +35,11 @@ struct TransactionLimitTests {
     @discardableResult
     private mutating func perform(
         _ request: TransactionRequest, for id: String, by caller: Principal
-    ) throws -> TransactionAnswer {
-        let output = coordinator.perform(request, for: id, by: caller, CallNumber(1), at: time)
+    ) throws -> TransactionResponse {
+        let output = coordinator.perform(
+            request, for: id, by: caller, PendingRequestID(1), at: time)
         log += output.records
-        return try #require(output.answers.first).result.get()
+        return try #require(output.responses.first).result.get()
     }
 
     @discardableResult
@@ -62,7 +63,7 @@ struct TransactionLimitTests {
         #expect(ids.usedBytes == 0)
         coordinator = TransactionCoordinator(quota: ids, transactionQuota: open)
         for record in log { try coordinator.replay(record) }
-        _ = coordinator.loaded(at: time)
+        _ = coordinator.finishLoading(at: time)
         #expect(ids.usedBytes(of: mallory) == used)
         let another = code { try initialize("another", by: mallory) }
         #expect(another == .policyViolation)
@@ -76,7 +77,8 @@ struct TransactionLimitTests {
         _ = coordinator.markersWritten(of: "t0", number: ended.number, at: time)
         #expect(open.usedBytes == 0)
 
-        _ = coordinator.tick(at: Moment(now: .zero + .seconds(8 * 86_400), wallClock: 1_000))
+        _ = coordinator.tick(
+            at: CoordinatorTime(now: .zero + .seconds(8 * 86_400), wallClock: 1_000))
         #expect(ids.usedBytes == 0)
     }
 
@@ -85,12 +87,12 @@ struct TransactionLimitTests {
         let producer = try initialize("open", by: mallory)
         try perform(.add(partitions(1), by: producer), for: "open", by: mallory)
         let flood = code { for number in 0..<100 { try initialize("t\(number)", by: mallory) } }
-        time = Moment(now: .zero + .seconds(80_000), wallClock: 80_001_000)
+        time = CoordinatorTime(now: .zero + .seconds(80_000), wallClock: 80_001_000)
         try initialize("t0", by: mallory)
         let early = code { try initialize("new", by: mallory) }
         #expect(flood == .policyViolation && early == .policyViolation)
 
-        time = Moment(now: .zero + .seconds(86_400), wallClock: 86_401_000)
+        time = CoordinatorTime(now: .zero + .seconds(86_400), wallClock: 86_401_000)
         try initialize("new", by: mallory)
         #expect(coordinator.transactions.keys.sorted() == ["alice's", "new", "open", "t0"])
         var next = TransactionCoordinator()
@@ -100,7 +102,7 @@ struct TransactionLimitTests {
 
     @Test func transactionalProducersFitBesideThoseOfAFailedBroker() throws {
         var producers = ActiveProducers(makeQuota(20 * ActiveProducers.footprint))
-        for id in 0..<Int64(15) { producers.wrote(id, as: alice, now: .zero) }
+        for id in 0..<Int64(15) { producers.recordWrite(id, as: alice, now: .zero) }
         #expect(code { try producers.check(new: 1, of: alice) } == .notEnoughReplicas)
         try producers.check(new: 5, areTransactional: true, of: alice)
         let flood = code { try producers.check(new: 6, areTransactional: true, of: alice) }
@@ -120,14 +122,14 @@ struct TransactionLimitTests {
         var (first, second) = (ActiveProducers(quota), ActiveProducers(quota))
         for id in 0..<Int64(5) {
             try first.check(new: 2, of: mallory)
-            first.wrote(id, as: mallory, now: .zero)
-            second.wrote(id, as: mallory, now: .zero)
+            first.recordWrite(id, as: mallory, now: .zero)
+            second.recordWrite(id, as: mallory, now: .zero)
         }
         #expect(code { try first.check(new: 1, of: mallory) } == .notEnoughReplicas)
         try first.check(new: 0, of: mallory)
         try first.check(new: 10, of: alice)
 
-        first.wrote(0, as: mallory, now: .zero + .seconds(1))
+        first.recordWrite(0, as: mallory, now: .zero + .seconds(1))
         first.expire(now: .zero + ActiveProducers.idleTime)
         #expect(first.contains(0) && !first.contains(1))
         try first.check(new: 4, of: mallory)

@@ -1,5 +1,4 @@
 import Configuration
-import Controller
 import Essentials
 package import Logging
 package import Metadata
@@ -11,8 +10,8 @@ package struct BrokerCoordinators: Sendable {
     let environment: CoordinatorEnvironment
     package let groups: Coordinators<CoordinatedGroups>
     package let transactions: Coordinators<CoordinatedTransactions>
-    package let queues: Coordinators<CoordinatedQueues>
-    package let queueRegistry: QueueRegistry
+    package let shareGroups: Coordinators<CoordinatedShareGroups>
+    package let shareGroupRegistry: ShareGroupRegistry
 
     /// `create` asks the active controller to create the internal topic with the given name.
     package init(
@@ -28,8 +27,8 @@ package struct BrokerCoordinators: Sendable {
         self.environment = environment
         groups = make()
         transactions = make()
-        queues = make()
-        queueRegistry = QueueRegistry(environment)
+        shareGroups = make()
+        shareGroupRegistry = ShareGroupRegistry(environment)
     }
 
     /// Starts a coordinator for each internal partition that this broker leads from now on; on the control loop.
@@ -38,8 +37,8 @@ package struct BrokerCoordinators: Sendable {
         transactions.follow(replicas) {
             CoordinatedTransactions($0, node: environment.node, route: markers)
         }
-        queues.follow(replicas) {
-            CoordinatedQueues($0, partitions: markers.partitions, registry: queueRegistry)
+        shareGroups.follow(replicas) {
+            CoordinatedShareGroups($0, partitions: markers.partitions, registry: shareGroupRegistry)
         }
     }
 
@@ -47,6 +46,6 @@ package struct BrokerCoordinators: Sendable {
     package func apply(image: MetadataImage, delta: MetadataDelta) {
         let changed = environment.update(image, delta)
         groups.apply(changed)
-        queues.apply(changed)
+        shareGroups.apply(changed)
     }
 }

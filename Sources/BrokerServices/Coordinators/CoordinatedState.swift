@@ -14,7 +14,7 @@ package protocol CoordinatedState: AnyObject, SendableMetatype {
 
     /// Throws if the record is unreadable, in which case it is skipped.
     func replay(_ record: StoredRecord) throws(Failure)
-    func loaded()
+    func finishLoading()
 
     /// When `tick` is next due, if ever.
     var nextDeadline: MonotonicTime? { get }

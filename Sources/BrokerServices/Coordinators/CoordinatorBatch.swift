@@ -17,11 +17,11 @@ enum CoordinatorBatch {
     private static let maxBytes = 1 << 20
 
     /// The records that were skipped because they are unreadable.
-    struct Damage {
+    struct Corruption {
         var count = 0
         var firstReason = ""
 
-        fileprivate mutating func note(_ reason: String) {
+        fileprivate mutating func add(_ reason: String) {
             if count == 0 { firstReason = reason }
             count += 1
         }
@@ -61,16 +61,16 @@ enum CoordinatorBatch {
 
     /// Passes each record of these complete batches to `take`, which throws if the record is unreadable.
     static func decode(_ batches: ByteBuffer, _ take: (StoredRecord) throws(Failure) -> Void)
-        -> Damage
+        -> Corruption
     {
-        var damage = Damage()
+        var corruption = Corruption()
         var index = batches.readerIndex
         while index < batches.writerIndex {
             guard let header = try? RecordBatchHeader(batches, at: index),
                 let batch = batches.getSlice(at: index, length: header.totalSize)
             else {
-                damage.note("a batch has no valid header")
-                return damage
+                corruption.add("a batch has no valid header")
+                return corruption
             }
             index += header.totalSize
             var reader = RecordReader(batch)
@@ -79,14 +79,14 @@ enum CoordinatorBatch {
                     do throws(Failure) {
                         try take(StoredRecord(record))
                     } catch {
-                        damage.note("offset \(record.offset): \(error.message)")
+                        corruption.add("offset \(record.offset): \(error.message)")
                     }
                 }
             } catch {
-                damage.note("the batch at offset \(header.baseOffset): \(error)")
+                corruption.add("the batch at offset \(header.baseOffset): \(error)")
             }
         }
-        return damage
+        return corruption
     }
 }
 

@@ -14,21 +14,21 @@ package final class CoordinatorEnvironment: Sendable {
     }
 
     /// How long the other replicas may take to confirm an uncertain leadership.
-    let proofTimeout: Duration
+    let confirmationTimeout: Duration
     let nodeID: NodeID
     let node: NodeConfiguration
-    private let standing: @Sendable () -> BrokerStanding
+    private let brokerStatus: @Sendable () -> BrokerSessionStatus
     // Written by the control loop, and read by the partitions' event loops.
     private let state: Mutex<State>
 
     package init(
-        nodeID: NodeID, node: NodeConfiguration, proofTimeout: Duration = .seconds(1),
-        standing: @escaping @Sendable () -> BrokerStanding
+        nodeID: NodeID, node: NodeConfiguration, confirmationTimeout: Duration = .seconds(1),
+        brokerStatus: @escaping @Sendable () -> BrokerSessionStatus
     ) {
-        self.proofTimeout = proofTimeout
+        self.confirmationTimeout = confirmationTimeout
         self.nodeID = nodeID
         self.node = node
-        self.standing = standing
+        self.brokerStatus = brokerStatus
         state = Mutex(State(settings: GroupSettings(MetadataImage(), node, nodeID)))
     }
 
@@ -36,9 +36,9 @@ package final class CoordinatorEnvironment: Sendable {
     var settings: GroupSettings { state.withLock { $0.settings } }
 
     /// Whether this broker may have been replaced as leader, or soon will be, as after a pause or a network partition.
-    var isInDoubt: Bool {
-        let standing = standing()
-        return standing.isFenced || standing.isInDoubt
+    var isLeadershipUncertain: Bool {
+        let brokerStatus = brokerStatus()
+        return brokerStatus.isFenced || brokerStatus.mayBeStale
     }
 
     /// Applies new metadata, and returns the created, resized or deleted topics and whether the settings changed.

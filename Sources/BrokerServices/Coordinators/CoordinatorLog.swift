@@ -14,14 +14,14 @@ import Synchronization
 package final class CoordinatorLog: @unchecked Sendable {
     // Sendable: used only on the partition's event loop.
 
-    private struct Held {
+    private struct DeferredEvent {
         /// The offset that the high watermark must reach; `nil` until the records are written.
         var end: Offset?
         let since: MonotonicTime
         /// `nil` once a read has timed out.
-        var tell: (() -> Void)?
+        var onCommit: (() -> Void)?
         /// Fails the waiting requests; the decision itself stands.
-        var giveUp: ((Failure) -> Void)?
+        var onFailure: ((Failure) -> Void)?
         /// Whether the response is the only effect.
         var isRead = false
     }
@@ -40,13 +40,13 @@ package final class CoordinatorLog: @unchecked Sendable {
     private var isWriteScheduled = false
     private var writtenEnd: Offset = 0
     private var committedEnd: Offset = 0
-    private var held = Deque<Held>()
-    private var isTelling = false
+    private var deferred = Deque<DeferredEvent>()
+    private var isRunningCommitted = false
     private(set) var hasEnded = false
 
     /// The limit on pending calls.
     static let maxCalls = 50_000
-    private static let patience = Duration.seconds(30)
+    private static let commitTimeout = Duration.seconds(30)
 
     init(of replica: Replica, epoch: LeaderEpoch) {
         self.replica = replica
@@ -54,7 +54,7 @@ package final class CoordinatorLog: @unchecked Sendable {
     }
 
     var limits: StateLimits { replica.environment.limits }
-    package var time: Moment { Moment(now: now, wallClock: wallClock) }
+    package var time: CoordinatorTime { CoordinatorTime(now: now, wallClock: wallClock) }
 
     // MARK: Decisions
 
@@ -77,8 +77,8 @@ package final class CoordinatorLog: @unchecked Sendable {
     }
 
     /// Responds with the result of `body` once all decisions so far are committed.
-    func answer<Answer>(_ call: ServiceCall<Answer>, _ body: () throws(Failure) -> Answer) {
-        guard held.count < Self.maxCalls else {
+    func respond<Response>(_ call: ServiceCall<Response>, _ body: () throws(Failure) -> Response) {
+        guard deferred.count < Self.maxCalls else {
             return call.fail(
                 Failure(
                     .coordinatorNotAvailable,
@@ -86,14 +86,14 @@ package final class CoordinatorLog: @unchecked Sendable {
                         + "retry when more replicas are in sync"))
         }
         let result = Result(catching: body)
-        hold({ call.complete(result) }, giveUp: { call.fail($0) }, isRead: true)
+        afterCommit({ call.complete(result) }, onFailure: { call.fail($0) }, isRead: true)
     }
 
     // MARK: Outgoing calls and timers
 
     /// Returns a call in this broker's name; `completion` is not called after the epoch has ended.
-    func call<Answer>(_ completion: @escaping (Result<Answer, Failure>) -> Void) -> ServiceCall<
-        Answer
+    func call<Response>(_ completion: @escaping (Result<Response, Failure>) -> Void) -> ServiceCall<
+        Response
     > {
         ServiceCall(node: self, on: replica.eventLoop) { [self] result in
             resume { completion(result) }
@@ -145,68 +145,70 @@ package final class CoordinatorLog: @unchecked Sendable {
             unwritten = rest
         } while !unwritten.isEmpty
         needsWrite = false
-        var index = held.count
-        while index > 0, held[index - 1].end == nil {
+        var index = deferred.count
+        while index > 0, deferred[index - 1].end == nil {
             index -= 1
-            held[index].end = writtenEnd
+            deferred[index].end = writtenEnd
         }
     }
 
     /// Defers all later responses until a new batch is committed.
     ///
     /// A commit needs all in-sync replicas, and any new leader would be one of them.
-    func prove() {
+    func confirmLeadership() {
         writeSoon()
-        hold({}, giveUp: { _ in })
+        afterCommit({}, onFailure: { _ in })
     }
 
     /// How long the oldest deferred event has waited for a commit.
-    var oldestWait: Duration { held.first.map { now - $0.since } ?? .zero }
+    var oldestWait: Duration { deferred.first.map { now - $0.since } ?? .zero }
 
     func committed(to end: Offset) {
         committedEnd = max(committedEnd, end)
-        tellCommitted()
+        runCommitted()
     }
 
     /// Calls `onCommit` once all decisions so far are committed.
-    func hold(
-        _ tell: @escaping () -> Void, giveUp: @escaping (Failure) -> Void, isRead: Bool = false
+    func afterCommit(
+        _ onCommit: @escaping () -> Void, onFailure: @escaping (Failure) -> Void,
+        isRead: Bool = false
     ) {
-        held.append(
-            Held(
-                end: needsWrite ? nil : writtenEnd, since: now, tell: tell, giveUp: giveUp,
+        deferred.append(
+            DeferredEvent(
+                end: needsWrite ? nil : writtenEnd, since: now, onCommit: onCommit,
+                onFailure: onFailure,
                 isRead: isRead))
-        tellCommitted()
+        runCommitted()
     }
 
-    private func tellCommitted() {
+    private func runCommitted() {
         // A callback may trigger the next step, whose events must run after this one.
-        guard !isTelling else { return }
-        isTelling = true
-        defer { isTelling = false }
+        guard !isRunningCommitted else { return }
+        isRunningCommitted = true
+        defer { isRunningCommitted = false }
         // G5: an acknowledged commit outlives the coordinator, as no response leaves before its records commit.
-        while let first = held.first,
+        while let first = deferred.first,
             first.end.map({ $0 <= committedEnd }) ?? false || BrokenRule.tellUncommitted.isBroken
         {
-            held.removeFirst().tell?()
+            deferred.removeFirst().onCommit?()
         }
     }
 
     // MARK: Time
 
-    var needsLook: Bool { !held.isEmpty || needsWrite }
+    var needsPoll: Bool { !deferred.isEmpty || needsWrite }
 
     /// Retries failed writes, and times out requests that have waited too long.
-    func look() {
+    func poll() {
         write()
-        let start = now - Self.patience
+        let start = now - Self.commitTimeout
         var index = 0
-        while index < held.count, held[index].since <= start {
-            let giveUp = held[index].giveUp
-            held[index].giveUp = nil
-            if held[index].isRead { held[index].tell = nil }
+        while index < deferred.count, deferred[index].since <= start {
+            let onFailure = deferred[index].onFailure
+            deferred[index].onFailure = nil
+            if deferred[index].isRead { deferred[index].onCommit = nil }
             index += 1
-            giveUp?(
+            onFailure?(
                 Failure(
                     .requestTimedOut,
                     "the coordinator accepted the change, but it was not replicated in time; "
@@ -222,21 +224,21 @@ package final class CoordinatorLog: @unchecked Sendable {
     /// Fails all pending requests because this broker is no longer the coordinator.
     func end(_ error: Failure) {
         hasEnded = true
-        let held = held
-        self.held = []
+        let deferred = deferred
+        self.deferred = []
         unwritten = []
         (collect, afterStep) = (nil, nil)
-        for waiting in held { waiting.giveUp?(error) }
+        for waiting in deferred { waiting.onFailure?(error) }
     }
 }
 
 /// The calls that await a coordinator's responses; used only on its event loop.
-final class CoordinatorCalls<Answer: Sendable> {
-    private var calls: [CallNumber: ServiceCall<Answer>] = [:]
-    private(set) var next = CallNumber(1)
+final class CoordinatorCalls<Response: Sendable> {
+    private var calls: [PendingRequestID: ServiceCall<Response>] = [:]
+    private(set) var next = PendingRequestID(1)
 
     /// Registers a call, and returns the id under which the coordinator responds to it.
-    func add(_ call: ServiceCall<Answer>) throws(Failure) -> CallNumber {
+    func add(_ call: ServiceCall<Response>) throws(Failure) -> PendingRequestID {
         guard calls.count < CoordinatorLog.maxCalls else {
             throw Failure(
                 .coordinatorNotAvailable,
@@ -248,14 +250,15 @@ final class CoordinatorCalls<Answer: Sendable> {
     }
 
     /// Sends the responses once all decisions so far are committed.
-    func tell(
-        _ answers: [(call: CallNumber, result: Result<Answer, Failure>)], after log: CoordinatorLog
+    func respond(
+        _ responses: [(call: PendingRequestID, result: Result<Response, Failure>)],
+        after log: CoordinatorLog
     ) {
-        guard !answers.isEmpty else { return }
-        log.hold { [self] in
-            for (call, result) in answers { calls.removeValue(forKey: call)?.complete(result) }
-        } giveUp: { [self] error in
-            for (call, _) in answers { calls.removeValue(forKey: call)?.fail(error) }
+        guard !responses.isEmpty else { return }
+        log.afterCommit { [self] in
+            for (call, result) in responses { calls.removeValue(forKey: call)?.complete(result) }
+        } onFailure: { [self] error in
+            for (call, _) in responses { calls.removeValue(forKey: call)?.fail(error) }
         }
     }
 

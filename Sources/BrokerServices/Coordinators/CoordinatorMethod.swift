@@ -27,7 +27,16 @@ package struct CoordinatorMethod<
     package var filter: @Sendable (inout Response, Caller) -> Void = { _, _ in }
     package var maxRequestBytes = Router.partitionList
 
-    package init(path: String, coordinators: Coordinators<State>, peers: BrokerPeers, admit: @escaping @Sendable (Request, Caller) throws(Failure) -> String, here: @escaping @Sendable (Request, CoordinatorPartition<State>, ServiceCall<Response>) throws(Failure) -> Void, maxWait: @escaping @Sendable (Request) -> Duration = { _ in .zero }, filter: @escaping @Sendable (inout Response, Caller) -> Void = { _, _ in }, maxRequestBytes: Int = Router.partitionList) {
+    package init(
+        path: String, coordinators: Coordinators<State>, peers: BrokerPeers,
+        admit: @escaping @Sendable (Request, Caller) throws(Failure) -> String,
+        here:
+            @escaping @Sendable (Request, CoordinatorPartition<State>, ServiceCall<Response>)
+            throws(Failure) -> Void,
+        maxWait: @escaping @Sendable (Request) -> Duration = { _ in .zero },
+        filter: @escaping @Sendable (inout Response, Caller) -> Void = { _, _ in },
+        maxRequestBytes: Int = Router.partitionList
+    ) {
         self.path = path
         self.coordinators = coordinators
         self.peers = peers
@@ -39,7 +48,7 @@ package struct CoordinatorMethod<
     }
 
     /// Exceeds the longest time that a coordinator parks a request.
-    private static var patience: Duration { .seconds(70) }
+    private static var forwardingTimeout: Duration { .seconds(70) }
 
     func filtered(by filter: @escaping @Sendable (inout Response, Caller) -> Void) -> Self {
         var method = self
@@ -59,7 +68,8 @@ package struct CoordinatorMethod<
                 try here(request, partition, call)
             } elsewhere: { broker, call in
                 peers.send(
-                    request, to: broker, path, timeout: Self.patience, over: .fetches, for: call
+                    request, to: broker, path, timeout: Self.forwardingTimeout, over: .fetches,
+                    for: call
                 ) { $0 }
             }
         } catch {
@@ -76,7 +86,7 @@ extension Coordinators {
         _ path: String, _ request: some Message, by peers: BrokerPeers, _ call: ServiceCall<[Item]>,
         here: @escaping @Sendable (State) -> [Item], items: @escaping @Sendable (Response) -> [Item]
     ) {
-        guard call.mayBePassedOn else { return readLocal(call, here) }
+        guard call.mayBeForwarded else { return readLocal(call, here) }
         let image = metadata.current
         call.gather(Set(leaders).sorted { $0 ?? local < $1 ?? local }) { [self] leader, part in
             if leader == local { return readLocal(part, here) }

@@ -11,11 +11,13 @@ import Replicas
 /// - *serving* → *suspended* when neither a controller nor the other replicas confirm the leadership.
 /// - *suspended* → *loading* when a controller confirms this broker again.
 /// - Any state → *inactive* when this broker stops leading.
-package final class CoordinatorPartition<State: CoordinatedState>: PartitionListener, @unchecked Sendable {
+package final class CoordinatorPartition<State: CoordinatedState>: PartitionListener,
+    @unchecked Sendable
+{
     // Sendable: the constants are, and everything else is used only on `eventLoop`.
 
     private enum Phase {
-        case away
+        case inactive
         /// `changed` holds the topics that were created, resized or deleted during loading.
         case loading(State, changed: Set<TopicID>)
         case serving(State)
@@ -23,7 +25,7 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
     }
 
     /// A call or stream that arrived before loading finished.
-    private struct Waiting {
+    private struct PendingRequest {
         let until: MonotonicTime
         /// Identifies the request for `withdraw`.
         let ticket: UInt64?
@@ -35,16 +37,16 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
     private let environment: CoordinatorEnvironment
     private let onRemoved: @Sendable (CoordinatorPartition) -> Void
     private let make: @Sendable (CoordinatorLog) -> State
-    private var phase = Phase.away
-    private var damage = 0
-    private var waiting: [Waiting] = []
+    private var phase = Phase.inactive
+    private var unreadableCount = 0
+    private var waiting: [PendingRequest] = []
     /// The timer of the next `tick`.
     private var timer: (deadline: MonotonicTime, task: Scheduled<Void>)?
-    private var isLookScheduled = false
+    private var isPollScheduled = false
 
     private static var maxWaiting: Int { 10_000 }
-    private static var patience: Duration { .seconds(5) }
-    private static var lookInterval: TimeAmount { .milliseconds(500) }
+    private static var loadTimeout: Duration { .seconds(5) }
+    private static var pollInterval: TimeAmount { .milliseconds(500) }
 
     /// `onRemoved` is called when this broker no longer hosts the partition.
     init(
@@ -61,8 +63,8 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
     // MARK: Requests, on any thread
 
     /// Calls `begin` on the partition's event loop once the coordinator is serving; an error fails the call.
-    func serve<Answer>(
-        _ call: ServiceCall<Answer>, _ begin: @escaping @Sendable (State) throws(Failure) -> Void
+    func serve<Response>(
+        _ call: ServiceCall<Response>, _ begin: @escaping @Sendable (State) throws(Failure) -> Void
     ) {
         serve(ticket: nil, begin) { call.fail($0) }
     }
@@ -91,19 +93,19 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
             waiting.removeAll { $0.ticket == ticket }
             guard case .serving(let state) = phase else { return }
             body(state)
-            settle()
+            scheduleTimers()
         }
     }
 
     func topicsChanged(_ changed: Set<TopicID>) {
         eventLoop.runNow { [self] in
             switch phase {
-            case .away, .suspended: break
+            case .inactive, .suspended: break
             case .loading(let state, let earlier):
                 phase = .loading(state, changed: earlier.union(changed))
             case .serving(let state):
                 state.topicsChanged(changed)
-                settle()
+                scheduleTimers()
             }
         }
     }
@@ -112,7 +114,7 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
         eventLoop.runNow { [self] in
             guard case .serving(let state) = phase else { return }
             state.settingsChanged()
-            settle()
+            scheduleTimers()
         }
     }
 
@@ -120,31 +122,33 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
         for ticket: UInt64?, _ begin: @escaping (State) -> Void,
         fail: @escaping (Failure) -> Void
     ) {
-        if let state = trusted() {
+        if let state = servingState() {
             begin(state)
-            return settle()
+            return scheduleTimers()
         }
-        if case .suspended(let replica) = phase, !environment.isInDoubt { replica.feedAgain(self) }
+        if case .suspended(let replica) = phase, !environment.isLeadershipUncertain {
+            replica.restartFeed(self)
+        }
         if case .suspended = phase { return fail(unconfirmed) }
         guard waiting.count < Self.maxWaiting else { return fail(stillLoading) }
         waiting.append(
-            Waiting(until: now + Self.patience, ticket: ticket, begin: begin, fail: fail))
-        lookSoon()
+            PendingRequest(until: now + Self.loadTimeout, ticket: ticket, begin: begin, fail: fail))
+        schedulePoll()
     }
 
     // MARK: Leadership
 
     func startedLeading(_ replica: Replica, epoch: LeaderEpoch, start: Offset) -> Offset {
         let log = CoordinatorLog(of: replica, epoch: epoch)
-        log.afterStep = { [self] in settle() }
+        log.afterStep = { [self] in scheduleTimers() }
         phase = .loading(make(log), changed: [])
-        damage = 0
+        unreadableCount = 0
         return start
     }
 
     func committed(_ batches: CommittedBatches, epoch: LeaderEpoch) {
         switch phase {
-        case .away, .suspended: break
+        case .inactive, .suspended: break
         case .loading(let state, _): replay(batches.bytes, into: state)
         case .serving(let state): state.log.committed(to: batches.end)
         }
@@ -154,33 +158,35 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
         let new = CoordinatorBatch.decode(batches) { record throws(Failure) in
             try state.replay(record)
         }
-        if new.count > 0, damage == 0 {
+        if new.count > 0, unreadableCount == 0 {
             state.log.replica.environment.logger.error(
                 "skipping unreadable records in a coordinator's log",
                 metadata: [
                     "partition": "\(state.log.replica.name)", "reason": "\(new.firstReason)",
                 ])
         }
-        damage += new.count
+        unreadableCount += new.count
     }
 
     func loaded(epoch: LeaderEpoch) {
         guard case .loading(let state, let changed) = phase else { return }
-        if damage > 0 {
+        if unreadableCount > 0 {
             state.log.replica.environment.logger.error(
                 "coordinator loaded without its unreadable records",
-                metadata: ["partition": "\(state.log.replica.name)", "records": "\(damage)"])
+                metadata: [
+                    "partition": "\(state.log.replica.name)", "records": "\(unreadableCount)",
+                ])
         }
         phase = .serving(state)
-        state.loaded()
+        state.finishLoading()
         if !changed.isEmpty { state.topicsChanged(changed) }
         let due = waiting
         waiting = []
         for work in due { whenServing(for: work.ticket, work.begin, fail: work.fail) }
-        settle()
+        scheduleTimers()
     }
 
-    func stoppedLeading(epoch: LeaderEpoch) { leave(for: .away, because: Self.notCoordinator) }
+    func stoppedLeading(epoch: LeaderEpoch) { leave(for: .inactive, because: Self.notCoordinator) }
 
     func removed() { onRemoved(self) }
 
@@ -190,7 +196,7 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
         timer?.task.cancel()
         timer = nil
         switch last {
-        case .away, .suspended: break
+        case .inactive, .suspended: break
         case .loading(let state, _), .serving(let state):
             state.log.end(error)
             state.end(error)
@@ -204,15 +210,15 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
     ///
     /// G6: only the fully loaded leader coordinates. If the leadership is uncertain, responses wait until the other
     /// replicas confirm it.
-    private func trusted() -> State? {
+    private func servingState() -> State? {
         guard case .serving(let state) = phase else { return nil }
-        guard environment.isInDoubt else { return state }
-        if state.log.oldestWait >= environment.proofTimeout {
+        guard environment.isLeadershipUncertain else { return state }
+        if state.log.oldestWait >= environment.confirmationTimeout {
             leave(for: .suspended(state.log.replica), because: unconfirmed)
-            lookSoon()
+            schedulePoll()
             return nil
         }
-        state.log.prove()
+        state.log.confirmLeadership()
         return state
     }
 
@@ -223,9 +229,9 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
     }
 
     /// Schedules the next poll and tick; called after each step.
-    private func settle() {
+    private func scheduleTimers() {
         guard case .serving(let state) = phase else { return }
-        if state.log.needsLook || state.hasListeners { lookSoon() }
+        if state.log.needsPoll || state.hasListeners { schedulePoll() }
         // A timer that fires early is harmless.
         guard let next = state.nextDeadline, timer.map({ next < $0.deadline }) ?? true else {
             return
@@ -236,38 +242,38 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
             next,
             eventLoop.assumeIsolated().scheduleTask(deadline: deadline) { [self] in
                 timer = nil
-                guard let state = trusted() else { return }
+                guard let state = servingState() else { return }
                 state.tick()
-                settle()
+                scheduleTimers()
             }
         )
     }
 
-    private func lookSoon() {
-        guard !isLookScheduled else { return }
-        isLookScheduled = true
-        eventLoop.assumeIsolated().scheduleTask(in: Self.lookInterval) { [self] in
-            isLookScheduled = false
-            look()
+    private func schedulePoll() {
+        guard !isPollScheduled else { return }
+        isPollScheduled = true
+        eventLoop.assumeIsolated().scheduleTask(in: Self.pollInterval) { [self] in
+            isPollScheduled = false
+            poll()
         }
     }
 
     /// Times out waiting requests and rechecks the leadership; scheduled only while something waits.
-    private func look() {
+    private func poll() {
         let now = now
         let overdue = waiting.filter { $0.until <= now }
         waiting.removeAll { $0.until <= now }
         for work in overdue { work.fail(stillLoading) }
-        if !waiting.isEmpty { lookSoon() }
+        if !waiting.isEmpty { schedulePoll() }
         switch phase {
-        case .away, .loading: break
+        case .inactive, .loading: break
         case .suspended(let replica):
-            lookSoon()
-            if !environment.isInDoubt { replica.feedAgain(self) }
+            schedulePoll()
+            if !environment.isLeadershipUncertain { replica.restartFeed(self) }
         case .serving:
-            guard let state = trusted() else { return }
-            state.log.look()
-            settle()
+            guard let state = servingState() else { return }
+            state.log.poll()
+            scheduleTimers()
         }
     }
 

@@ -19,7 +19,7 @@ final class CoordinatorTopic: Sendable {
     // Used from all event loops.
     private let state = Mutex(State())
 
-    private static let pause = Duration.milliseconds(500)
+    private static let retryBackoff = Duration.milliseconds(500)
 
     /// `create` asks the active controller to create the topic.
     init(logger: Logger, create: @escaping @Sendable () async throws -> Void) {
@@ -28,12 +28,12 @@ final class CoordinatorTopic: Sendable {
     }
 
     /// Starts creating the topic unless that is in progress, and returns the previous attempt's error, if any.
-    func make() -> Failure? {
-        let (begins, known) = state.withLock { state in
+    func startCreating() -> Failure? {
+        let (starts, known) = state.withLock { state in
             defer { state.isCreating = true }
             return (!state.isCreating, state)
         }
-        if begins { Task { await self.attempt() } }
+        if starts { Task { await self.attempt() } }
         return known.lastFailure
     }
 
@@ -50,7 +50,7 @@ final class CoordinatorTopic: Sendable {
             logger.warning(
                 "failed to create an internal topic; retrying",
                 metadata: ["error": "\(failure)"])
-            try? await Task.sleep(for: Self.pause)
+            try? await Task.sleep(for: Self.retryBackoff)
         }
         state.withLock { [failure] in $0 = State(lastFailure: failure) }
     }

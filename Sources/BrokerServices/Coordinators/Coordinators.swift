@@ -11,13 +11,13 @@ import Synchronization
 ///
 /// The coordinator is the leader of the internal partition that the name hashes to.
 package final class Coordinators<State: CoordinatedState>: Sendable {
-    package enum Place: Sendable {
+    package enum Location: Sendable {
         case here(CoordinatorPartition<State>)
         case elsewhere(BrokerRegistration)
     }
 
     private enum Search {
-        case found(Place)
+        case found(Location)
         /// A coordinator is expected soon.
         case notYet(Failure)
     }
@@ -28,8 +28,8 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
     // Connections look up partitions from all event loops.
     private let partitions = Mutex<[Int32: CoordinatorPartition<State>]>([:])
 
-    private static var patience: TimeAmount { .seconds(10) }
-    private static var pause: TimeAmount { .milliseconds(50) }
+    private static var lookupTimeout: TimeAmount { .seconds(10) }
+    private static var retryBackoff: TimeAmount { .milliseconds(50) }
 
     init(
         _ environment: CoordinatorEnvironment, metadata: BrokerMetadata, topic: CoordinatorTopic
@@ -84,8 +84,8 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
     ) {
         let numbers = leaders.enumerated().filter { $0.element == local }.map { Int32($0.offset) }
         call.gather(numbers) { [self] number, part in
-            guard let partition = self[number] else { return part.fail(aboutToCoordinate) }
-            partition.serve(part) { state in state.log.answer(part) { body(state) } }
+            guard let partition = self[number] else { return part.fail(loadInProgress) }
+            partition.serve(part) { state in state.log.respond(part) { body(state) } }
         }
     }
 
@@ -99,10 +99,10 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
     /// Calls `here` on the coordinator's event loop if this broker is the coordinator.
     ///
     /// Otherwise it calls `elsewhere` as `route` does or, without that, fails the call with `NOT_COORDINATOR`.
-    package func serve<Answer>(
-        _ name: String, _ call: ServiceCall<Answer>,
+    package func serve<Response>(
+        _ name: String, _ call: ServiceCall<Response>,
         here: @escaping @Sendable (State) throws(Failure) -> Void,
-        elsewhere: (@Sendable (BrokerRegistration, ServiceCall<Answer>) -> Void)? = nil
+        elsewhere: (@Sendable (BrokerRegistration, ServiceCall<Response>) -> Void)? = nil
     ) {
         route(name, call) { partition in
             partition.serve(call, here)
@@ -119,24 +119,24 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
     ///
     /// `elsewhere` forwards the call. It is retried until the timeout if that broker is unreachable or is not the
     /// coordinator, since either broker's metadata may be stale.
-    func route<Answer>(
-        _ name: String, _ call: ServiceCall<Answer>, until end: NIODeadline? = nil,
+    func route<Response>(
+        _ name: String, _ call: ServiceCall<Response>, until end: NIODeadline? = nil,
         here: @escaping @Sendable (CoordinatorPartition<State>) throws(Failure) -> Void,
-        elsewhere: @escaping @Sendable (BrokerRegistration, ServiceCall<Answer>) -> Void
+        elsewhere: @escaping @Sendable (BrokerRegistration, ServiceCall<Response>) -> Void
     ) {
-        guard !call.isOver else { return }
-        let end = end ?? call.eventLoop.now + Self.patience
-        let found: ServiceCall<Place> = call.step { place throws(Failure) in
-            switch place {
+        guard !call.isFinished else { return }
+        let end = end ?? call.eventLoop.now + Self.lookupTimeout
+        let found: ServiceCall<Location> = call.step { location throws(Failure) in
+            switch location {
             case .here(let partition):
                 try here(partition)
             case .elsewhere(let broker):
-                let part: ServiceCall<Answer> = call.part { result in
+                let part: ServiceCall<Response> = call.part { result in
                     guard case .failure(let error) = result,
                         error.code == .notCoordinator || error.isUnprocessed,
                         call.eventLoop.now < end
                     else { return call.complete(result) }
-                    call.eventLoop.scheduleTask(in: Self.pause) {
+                    call.eventLoop.scheduleTask(in: Self.retryBackoff) {
                         self.route(name, call, until: end, here: here, elsewhere: elsewhere)
                     }
                 }
@@ -149,16 +149,16 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
     /// Responds with the coordinator, waiting briefly if there is none.
     ///
     /// A call that may not be forwarded fails with `NOT_COORDINATOR` if the coordinator is another broker.
-    func find(_ name: String, _ call: ServiceCall<Place>) {
-        search(for: name, until: call.eventLoop.now + Self.patience, call)
+    func find(_ name: String, _ call: ServiceCall<Location>) {
+        search(for: name, until: call.eventLoop.now + Self.lookupTimeout, call)
     }
 
     /// Like `find`, but responds with the broker's registration, even if it is this broker.
     package func findBroker(_ name: String, _ call: ServiceCall<BrokerRegistration>) {
         find(
             name,
-            call.converting { [self] place throws(Failure) in
-                if case .elsewhere(let broker) = place { return broker }
+            call.converting { [self] location throws(Failure) in
+                if case .elsewhere(let broker) = location { return broker }
                 guard let broker = metadata.current.brokers[local] else {
                     throw Failure(
                         .coordinatorNotAvailable,
@@ -168,15 +168,15 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
             })
     }
 
-    private func search(for name: String, until end: NIODeadline, _ call: ServiceCall<Place>) {
-        guard !call.isOver else { return }
+    private func search(for name: String, until end: NIODeadline, _ call: ServiceCall<Location>) {
+        guard !call.isFinished else { return }
         do throws(Failure) {
-            switch try search(for: name, mayBeElsewhere: call.mayBePassedOn) {
-            case .found(let place):
-                call.succeed(place)
+            switch try search(for: name, mayBeElsewhere: call.mayBeForwarded) {
+            case .found(let location):
+                call.succeed(location)
             case .notYet(let reason):
                 guard call.eventLoop.now < end else { throw reason }
-                call.eventLoop.assumeIsolated().scheduleTask(in: Self.pause) {
+                call.eventLoop.assumeIsolated().scheduleTask(in: Self.retryBackoff) {
                     self.search(for: name, until: end, call)
                 }
             }
@@ -189,7 +189,7 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
         let image = metadata.current
         guard let partitions = image.topic(named: State.topic)?.partitions, !partitions.isEmpty
         else {
-            let reason = topic.make().map { ": \($0.message)" } ?? "; retry shortly"
+            let reason = topic.startCreating().map { ": \($0.message)" } ?? "; retry shortly"
             return .notYet(
                 Failure(
                     .coordinatorNotAvailable,
@@ -204,7 +204,7 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
                         + "retry when one of its replicas is online"))
         }
         if leader == local {
-            return self[number].map { .found(.here($0)) } ?? .notYet(aboutToCoordinate)
+            return self[number].map { .found(.here($0)) } ?? .notYet(loadInProgress)
         }
         guard let broker = image.brokers[leader] else {
             return .notYet(
@@ -214,7 +214,7 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
         return .found(.elsewhere(broker))
     }
 
-    private var aboutToCoordinate: Failure {
+    private var loadInProgress: Failure {
         Failure(
             .coordinatorLoadInProgress,
             "broker \(local) is loading the coordinator of \(State.subject); retry shortly")

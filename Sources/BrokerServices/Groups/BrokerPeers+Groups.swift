@@ -11,12 +11,12 @@ extension BrokerPeers {
     package static let callerHeader = "millrace-forwarded-for"
 
     /// The timeout of a forwarded request without a deadline.
-    private static let patience = Duration.seconds(60)
+    private static let forwardTimeout = Duration.seconds(60)
 
     /// Forwards the call unchanged to another broker, and relays the response.
     ///
     /// - Parameter failed: called on the call's event loop if the request fails.
-    package func passOn(
+    package func forward(
         _ call: ServerCall, to broker: BrokerRegistration,
         failed: @escaping @Sendable (Failure) -> Void
     ) {
@@ -26,10 +26,10 @@ extension BrokerPeers {
         }
         let token = client(for: broker).unary(
             call.path, [call.request], encoding: call.encoding, headers: Self.headers(of: call),
-            timeout: timeout ?? Self.patience
-        ) { answer in
+            timeout: timeout ?? Self.forwardTimeout
+        ) { result in
             loop.runNow {
-                switch answer {
+                switch result {
                 case .success(let bytes): call.respond([bytes])
                 case .failure(let error): failed(error)
                 }
@@ -74,7 +74,7 @@ extension BrokerPeers {
     }
 
     private static func headers(of call: ServerCall) -> [(String, String)] {
-        var headers = [(passedOnHeader, "1"), (callerHeader, call.caller.address)]
+        var headers = [(forwardedHeader, "1"), (callerHeader, call.caller.address)]
         headers.append(call.origin.principal.forwardingHeader)
         if let name = call.caller.clientID {
             headers.append((CallCredentials.clientIDHeader, name))

@@ -2,11 +2,9 @@ package import Coordination
 package import Essentials
 package import Groups
 import Metadata
-import NIOCore
 package import NodeCore
 import Replicas
 import Synchronization
-import Transactions
 
 /// Receives the events of a member's stream, on any thread; `.ended` is the last.
 package typealias MemberListener = @Sendable (MemberEvent) -> Void
@@ -21,7 +19,7 @@ package final class CoordinatedGroups: CoordinatedState {
     /// Verifies the transactions that commit offsets.
     let admission = TransactionAdmission()
     private let environment: CoordinatorEnvironment
-    private let calls = CoordinatorCalls<GroupAnswer>()
+    private let calls = CoordinatorCalls<GroupResponse>()
     private var streams: [MemberStream: MemberListener] = [:]
 
     init(_ log: CoordinatorLog, in environment: CoordinatorEnvironment) {
@@ -36,7 +34,9 @@ package final class CoordinatedGroups: CoordinatedState {
         if let known = try GroupRecord(record) { coordinator.replay(known, owner: record.owner) }
     }
 
-    package func loaded() { take(coordinator.loaded(now: log.time.now, wallClock: log.time.wallClock)) }
+    package func finishLoading() {
+        apply(coordinator.finishLoading(now: log.time.now, wallClock: log.time.wallClock))
+    }
 
     // MARK: Steps
 
@@ -52,15 +52,15 @@ package final class CoordinatedGroups: CoordinatedState {
     /// Applies an input, even if the log is not writable now.
     private func step(_ input: GroupInput, by caller: Principal? = nil) {
         let time = log.time
-        take(coordinator.step(input, by: caller, now: time.now, wallClock: time.wallClock))
+        apply(coordinator.step(input, by: caller, now: time.now, wallClock: time.wallClock))
     }
 
     /// Throws if the log is not writable or too many calls are pending.
     package func perform(
-        _ call: ServiceCall<GroupAnswer>, _ input: (CallNumber) -> GroupInput
+        _ call: ServiceCall<GroupResponse>, _ input: (PendingRequestID) -> GroupInput
     ) throws(Failure) {
         let input = input(calls.next)
-        if !input.isOnlySignOfLife { try log.checkWritable() }
+        if !input.isKeepAlive { try log.checkWritable() }
         _ = try calls.add(call)
         step(input, by: call.caller.principal)
     }
@@ -68,12 +68,12 @@ package final class CoordinatedGroups: CoordinatedState {
     /// Throws if the log is not writable.
     func join(
         _ request: MemberHeartbeat, of caller: Principal, by stream: MemberStream,
-        releasesAtOnce: Bool,
+        revokesImmediately: Bool,
         _ listener: @escaping MemberListener
     ) throws(Failure) {
         try log.checkWritable()
         streams[stream] = listener
-        step(.join(request, stream, releasesAtOnce: releasesAtOnce), by: caller)
+        step(.join(request, stream, revokesImmediately: revokesImmediately), by: caller)
     }
 
     func streamEnded(_ stream: MemberStream, isGone: Bool) {
@@ -82,16 +82,16 @@ package final class CoordinatedGroups: CoordinatedState {
         step(.streamEnded(stream, isGone: isGone))
     }
 
-    private func take(_ output: GroupOutput) {
+    private func apply(_ output: GroupOutput) {
         log.add(output.records.map { coordinator.encoded($0) })
-        calls.tell(output.answers, after: log)
+        calls.respond(output.responses, after: log)
         guard !output.events.isEmpty else { return }
-        log.hold { [self, events = output.events] in
+        log.afterCommit { [self, events = output.events] in
             for (stream, event) in events {
                 streams[stream]?(event)
                 if case .ended = event { streams[stream] = nil }
             }
-        } giveUp: { _ in
+        } onFailure: { _ in
         }
     }
 
@@ -106,13 +106,13 @@ package final class CoordinatedGroups: CoordinatedState {
 
 extension GroupInput {
     /// Whether this is a heartbeat that changes no subscription, which is accepted even while the log is not writable.
-    fileprivate var isOnlySignOfLife: Bool {
+    fileprivate var isKeepAlive: Bool {
         if case .classicHeartbeat = self { return true }
         guard case .heartbeat(let member, _) = self, member.epoch > MemberHeartbeat.joining else {
             return false
         }
         return member.topics == nil && member.topicPattern == nil && member.assignor == nil
-            && member.ownAssignors == nil
+            && member.clientAssignors == nil
     }
 }
 
@@ -124,30 +124,31 @@ private let streamCount = Atomic<UInt64>(0)
 extension CoordinatorPartition where State == CoordinatedGroups {
     /// Applies an input to the coordinator, and completes the call with its response.
     package func perform(
-        _ call: ServiceCall<GroupAnswer>, _ input: @escaping @Sendable (CallNumber) -> GroupInput
+        _ call: ServiceCall<GroupResponse>,
+        _ input: @escaping @Sendable (PendingRequestID) -> GroupInput
     ) {
         serve(call) { groups throws(Failure) in try groups.perform(call, input) }
     }
 
     /// Responds with the result of `body`, once the state that it saw is committed.
-    package func read<Answer>(
-        _ call: ServiceCall<Answer>,
-        _ body: @escaping @Sendable (GroupCoordinator) throws(Failure) -> Answer
+    package func read<Response>(
+        _ call: ServiceCall<Response>,
+        _ body: @escaping @Sendable (GroupCoordinator) throws(Failure) -> Response
     ) {
         serve(call) { groups in
-            groups.log.answer(call) { () throws(Failure) in try body(groups.coordinator) }
+            groups.log.respond(call) { () throws(Failure) in try body(groups.coordinator) }
         }
     }
 
     /// Joins or rejoins a member, which stays alive until `streamEnded` is called.
     package func join(
-        _ request: MemberHeartbeat, of caller: Principal, releasesAtOnce: Bool,
+        _ request: MemberHeartbeat, of caller: Principal, revokesImmediately: Bool,
         _ listener: @escaping MemberListener
     ) -> MemberStream {
         let stream = MemberStream(streamCount.wrappingAdd(1, ordering: .relaxed).newValue)
         serve(ticket: stream.number) { groups throws(Failure) in
             try groups.join(
-                request, of: caller, by: stream, releasesAtOnce: releasesAtOnce, listener)
+                request, of: caller, by: stream, revokesImmediately: revokesImmediately, listener)
         } fail: {
             listener(.ended($0))
         }

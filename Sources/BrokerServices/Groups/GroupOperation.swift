@@ -29,8 +29,9 @@ package struct GroupAccess: Sendable {
     /// The regular expression that a member subscribes to; empty for none.
     package var pattern: String
 
-    package init(_ operation: GroupOperation, _ group: String, topics: [String] = [], pattern: String = "")
-    {
+    package init(
+        _ operation: GroupOperation, _ group: String, topics: [String] = [], pattern: String = ""
+    ) {
         self.operation = operation
         self.group = group
         self.topics = topics.map { TopicReference(name: $0) }

@@ -13,9 +13,9 @@ extension GroupService {
     }
 
     /// Serves the call if this broker coordinates the group, and otherwise fails it with `NOT_COORDINATOR`.
-    package func serveHere<Answer>(
-        _ operation: GroupOperation, _ group: String, _ call: ServiceCall<Answer>,
-        _ serve: @escaping (GroupPartition, ServiceCall<Answer>) -> Void
+    package func serveHere<Response>(
+        _ operation: GroupOperation, _ group: String, _ call: ServiceCall<Response>,
+        _ serve: @escaping (GroupPartition, ServiceCall<Response>) -> Void
     ) {
         let search = ServiceCall<Coordinator>(
             from: call.caller, on: call.eventLoop, deadline: call.deadline
@@ -32,10 +32,10 @@ extension GroupService {
     }
 
     /// Like `serveHere` for several groups; `serve` gets each group's index, and the results keep that order.
-    package func serveAllHere<Answer>(
+    package func serveAllHere<Response>(
         _ operation: GroupOperation, _ groups: [String],
-        _ call: ServiceCall<[Result<Answer, Failure>]>,
-        _ serve: @escaping (Int, GroupPartition, ServiceCall<Answer>) -> Void
+        _ call: ServiceCall<[Result<Response, Failure>]>,
+        _ serve: @escaping (Int, GroupPartition, ServiceCall<Response>) -> Void
     ) {
         call.performParts(count: groups.count) { index, part in
             self.serveHere(operation, groups[index], part) { partition, part in
@@ -50,7 +50,8 @@ extension GroupService {
     /// and the member rejoins.
     package func awaitRebalance(
         of group: String, naming topics: @autoclosure () -> [String],
-        _ call: ServiceCall<GroupAnswer>, _ input: @escaping @Sendable (CallNumber) -> GroupInput
+        _ call: ServiceCall<GroupResponse>,
+        _ input: @escaping @Sendable (PendingRequestID) -> GroupInput
     ) {
         do throws(Failure) {
             try authorize(classicTopics: topics(), in: group, of: call.caller)
@@ -62,7 +63,7 @@ extension GroupService {
             call.abort(
                 Failure(.rebalanceInProgress, "the group is still rebalancing; join again"))
         }
-        let part: ServiceCall<GroupAnswer> = call.part { result in
+        let part: ServiceCall<GroupResponse> = call.part { result in
             timer.cancel()
             call.complete(result)
         }
@@ -74,7 +75,7 @@ extension GroupService {
     }
 
     /// Serves a ConsumerGroupHeartbeat request (KIP-848).
-    package func heartbeat(_ member: MemberHeartbeat, _ call: ServiceCall<GroupAnswer>) {
+    package func heartbeat(_ member: MemberHeartbeat, _ call: ServiceCall<GroupResponse>) {
         serveHere(.participate, member.group, call) { [self] partition, call in
             partition.serve(call) { [self] groups throws(Failure) in
                 try authorize(member, at: groups.coordinator, of: call.caller)
@@ -90,15 +91,15 @@ extension GroupService {
             from: call.caller, on: call.eventLoop, deadline: call.deadline
         ) { result in
             call.complete(
-                result.map { answers in
-                    zip(numbers, answers).map { LocalGroups(number: $0, summaries: $1) }
+                result.map { responses in
+                    zip(numbers, responses).map { LocalGroups(number: $0, summaries: $1) }
                 })
         }
-        let gathering = Gathering(count: numbers.count, for: parts)
+        let collector = ResultCollector(count: numbers.count, for: parts)
         for (index, number) in numbers.enumerated() {
             let part = ServiceCall<[GroupSummary]>(
                 from: call.caller, on: call.eventLoop, deadline: call.deadline
-            ) { gathering.take($0, at: index) }
+            ) { collector.record($0, at: index) }
             if let partition = coordinators[number] {
                 partition.read(part) { $0.summaries }
             } else {

@@ -8,14 +8,16 @@ package import NodeCore
 
 /// Authorizes consumer group requests and locates their coordinators.
 package final class GroupService: Sendable {
-    package typealias Coordinator = Coordinators<CoordinatedGroups>.Place
+    package typealias Coordinator = Coordinators<CoordinatedGroups>.Location
 
     package let coordinators: Coordinators<CoordinatedGroups>
     private let authorizer: Authorizer
     /// The member streams that clients have opened to this broker.
     package let memberStreams = OpenStreams()
 
-    package init(coordinators: Coordinators<CoordinatedGroups>, authorizer: Authorizer = Authorizer()) {
+    package init(
+        coordinators: Coordinators<CoordinatedGroups>, authorizer: Authorizer = Authorizer()
+    ) {
         self.coordinators = coordinators
         self.authorizer = authorizer
     }
@@ -126,7 +128,9 @@ package final class GroupService: Sendable {
         return description
     }
 
-    package func visibility(for caller: Caller) -> Visibility { Visibility(authorizer, for: caller) }
+    package func visibility(for caller: Caller) -> Visibility {
+        Visibility(authorizer, for: caller)
+    }
 
     /// Whether the caller may see the group in a listing.
     package func isListed(_ group: String, for caller: Caller) -> Bool {

@@ -13,8 +13,8 @@ extension BrokerPeers: LeaderPeers {
         _ request: ProduceRequest, at leader: BrokerRegistration,
         _ call: ServiceCall<ProduceOutcome>
     ) {
-        ask(
-            leader, MethodPath.produce, request.pieces, timeout: request.timeout + .seconds(1),
+        forward(
+            leader, MethodPath.produce, request.buffers, timeout: request.timeout + .seconds(1),
             for: call
         ) { (response: WireProduceResponse) throws(Failure) in try ProduceOutcome(response) }
     }
@@ -57,13 +57,13 @@ extension BrokerPeers: LeaderPeers {
         ) { (response: WireDeleteRecordsResponse) in Offset(response.logStartOffset) }
     }
 
-    package func send<Response: Message, Answer>(
+    package func send<Response: Message, Output>(
         _ request: some Message, to leader: BrokerRegistration, _ path: String, timeout: Duration,
-        over use: Use = .calls, for call: ServiceCall<Answer>,
-        _ read: @escaping @Sendable (Response) throws(Failure) -> Answer
+        over use: Use = .calls, for call: ServiceCall<Output>,
+        _ read: @escaping @Sendable (Response) throws(Failure) -> Output
     ) {
         do throws(Failure) {
-            ask(
+            forward(
                 leader, path, [try PayloadEncoding.protobuf.encode(request)], timeout: timeout,
                 over: use, for: call, read)
         } catch {

@@ -7,7 +7,7 @@ package import Replicas
 
 /// Deletes records from a partition; the response is the new log start offset.
 package struct DeleteRecordsRequest: PartitionRequest {
-    package static let isRefusedWhenFenced = false
+    package static let isRejectedWhenFenced = false
     package static let operation = AccessOperation.delete
 
     package var partition: PartitionName
@@ -33,7 +33,7 @@ package struct DeleteRecordsRequest: PartitionRequest {
         }
     }
 
-    package func pass(
+    package func forward(
         to leader: BrokerRegistration, by peers: any LeaderPeers, _ call: ServiceCall<Offset>
     ) {
         peers.deleteRecords(self, at: leader, call)

@@ -10,7 +10,7 @@ import Storage
 ///
 /// Never forwarded: only clients that locate leaders themselves send it.
 package struct EpochEndRequest: PartitionRequest {
-    package static let isRefusedWhenFenced = true
+    package static let isRejectedWhenFenced = true
     package static let operation = AccessOperation.describe
 
     package var partition: PartitionName
@@ -18,13 +18,17 @@ package struct EpochEndRequest: PartitionRequest {
     package var epoch: LeaderEpoch
     package var currentLeaderEpoch: LeaderEpoch?
 
-    package init(partition: PartitionName, epoch: LeaderEpoch, currentLeaderEpoch: LeaderEpoch? = nil) {
+    package init(
+        partition: PartitionName, epoch: LeaderEpoch, currentLeaderEpoch: LeaderEpoch? = nil
+    ) {
         self.partition = partition
         self.epoch = epoch
         self.currentLeaderEpoch = currentLeaderEpoch
     }
 
-    package func serve(on replica: Replica, in service: PartitionService, _ call: ServiceCall<LogEnd>) {
+    package func serve(
+        on replica: Replica, in service: PartitionService, _ call: ServiceCall<LogEnd>
+    ) {
         replica.eventLoop.runNow {
             call.complete(
                 Result { () throws(Failure) in
@@ -41,7 +45,7 @@ package struct EpochEndRequest: PartitionRequest {
         }
     }
 
-    package func pass(
+    package func forward(
         to leader: BrokerRegistration, by peers: any LeaderPeers, _ call: ServiceCall<LogEnd>
     ) {
         call.fail(

@@ -7,7 +7,7 @@ package import Replicas
 
 /// Reads committed batches from a partition, optionally waiting for them (KIP-74).
 package struct FetchRecordsRequest: PartitionRequest {
-    package static let isRefusedWhenFenced = true
+    package static let isRejectedWhenFenced = true
     package static let operation = AccessOperation.read
 
     package var partition: PartitionName
@@ -19,7 +19,7 @@ package struct FetchRecordsRequest: PartitionRequest {
     package var maxWait = Duration.zero
     package var currentLeaderEpoch: LeaderEpoch?
     /// The leader epoch of the consumer's last record before `offset`.
-    package var lastReadEpoch: LeaderEpoch?
+    package var lastFetchedEpoch: LeaderEpoch?
     package var isolation = ReadIsolation.uncommitted
     /// The consumer's rack; if set, the leader may name a preferred read replica.
     package var rack = ""
@@ -30,14 +30,20 @@ package struct FetchRecordsRequest: PartitionRequest {
     /// Whether to wait when response memory is exhausted, instead of responding with no records.
     package var waitsForMemory = true
 
-    package init(partition: PartitionName, offset: Offset, minBytes: Int = 1, maxBytes: Int? = nil, maxWait: Duration = Duration.zero, currentLeaderEpoch: LeaderEpoch? = nil, lastReadEpoch: LeaderEpoch? = nil, isolation: ReadIsolation = ReadIsolation.uncommitted, rack: String = "", fromReplica: Bool = false, minHighWatermark: Offset? = nil, waitsForMemory: Bool = true) {
+    package init(
+        partition: PartitionName, offset: Offset, minBytes: Int = 1, maxBytes: Int? = nil,
+        maxWait: Duration = Duration.zero, currentLeaderEpoch: LeaderEpoch? = nil,
+        lastFetchedEpoch: LeaderEpoch? = nil, isolation: ReadIsolation = ReadIsolation.uncommitted,
+        rack: String = "", fromReplica: Bool = false, minHighWatermark: Offset? = nil,
+        waitsForMemory: Bool = true
+    ) {
         self.partition = partition
         self.offset = offset
         self.minBytes = minBytes
         self.maxBytes = maxBytes
         self.maxWait = maxWait
         self.currentLeaderEpoch = currentLeaderEpoch
-        self.lastReadEpoch = lastReadEpoch
+        self.lastFetchedEpoch = lastFetchedEpoch
         self.isolation = isolation
         self.rack = rack
         self.fromReplica = fromReplica
@@ -45,14 +51,14 @@ package struct FetchRecordsRequest: PartitionRequest {
         self.waitsForMemory = waitsForMemory
     }
 
-    package var isForFollowers: Bool { fromReplica }
+    package var allowsFollower: Bool { fromReplica }
 
     package func serve(
         on replica: Replica, in service: PartitionService, _ call: ServiceCall<FetchOutcome>
     ) {
         let fetch = PendingFetch(
             self, from: replica, maxBytes: service.fetchBytes(wanted: maxBytes),
-            owner: call.caller.connection, standing: service.standing
+            owner: call.caller.connection, brokerStatus: service.brokerStatus
         ) { result in
             call.complete(result)
         }
@@ -66,7 +72,7 @@ package struct FetchRecordsRequest: PartitionRequest {
         }
     }
 
-    package func pass(
+    package func forward(
         to leader: BrokerRegistration, by peers: any LeaderPeers,
         _ call: ServiceCall<FetchOutcome>
     ) {

@@ -7,7 +7,7 @@ package import Replicas
 
 /// Looks up an offset in a partition, like Kafka's ListOffsets.
 package struct OffsetRequest: PartitionRequest {
-    package static let isRefusedWhenFenced = true
+    package static let isRejectedWhenFenced = true
     package static let operation = AccessOperation.describe
 
     package var partition: PartitionName
@@ -15,7 +15,10 @@ package struct OffsetRequest: PartitionRequest {
     package var currentLeaderEpoch: LeaderEpoch?
     package var isolation = ReadIsolation.uncommitted
 
-    package init(partition: PartitionName, query: OffsetQuery, currentLeaderEpoch: LeaderEpoch? = nil, isolation: ReadIsolation = ReadIsolation.uncommitted) {
+    package init(
+        partition: PartitionName, query: OffsetQuery, currentLeaderEpoch: LeaderEpoch? = nil,
+        isolation: ReadIsolation = ReadIsolation.uncommitted
+    ) {
         self.partition = partition
         self.query = query
         self.currentLeaderEpoch = currentLeaderEpoch
@@ -31,7 +34,7 @@ package struct OffsetRequest: PartitionRequest {
             call.complete(
                 result.map { outcome in
                     var outcome = outcome
-                    outcome.unconfirmedMilliseconds = service.standing().unconfirmedMilliseconds
+                    outcome.stalenessMilliseconds = service.brokerStatus().stalenessMilliseconds
                     return outcome
                 })
         }
@@ -39,7 +42,7 @@ package struct OffsetRequest: PartitionRequest {
         replica.eventLoop.runNow { offsets.start() }
     }
 
-    package func pass(
+    package func forward(
         to leader: BrokerRegistration, by peers: any LeaderPeers,
         _ call: ServiceCall<OffsetOutcome>
     ) {

@@ -1,16 +1,15 @@
 package import Access
 package import Essentials
 package import Metadata
-import NIOCore
 package import NodeCore
 package import Replicas
 
 /// A request that a partition's leader serves, locally or after forwarding.
 package protocol PartitionRequest: Sendable {
-    associatedtype Answer: Sendable
+    associatedtype Response: Sendable
 
     /// Whether a fenced broker rejects the request, even if its metadata does not name a new leader yet.
-    static var isRefusedWhenFenced: Bool { get }
+    static var isRejectedWhenFenced: Bool { get }
 
     /// The permission that the caller needs on the topic (X6).
     static var operation: AccessOperation { get }
@@ -21,18 +20,18 @@ package protocol PartitionRequest: Sendable {
     var transactionalID: String? { get }
 
     /// Whether a local follower may serve the request too.
-    var isForFollowers: Bool { get }
+    var allowsFollower: Bool { get }
 
     /// Serves the request on `replica`, the leader unless `allowsFollower`; on the caller's event loop.
     func serve(
-        on replica: Replica, in service: PartitionService, _ call: ServiceCall<Answer>)
+        on replica: Replica, in service: PartitionService, _ call: ServiceCall<Response>)
 
-    func pass(
-        to leader: BrokerRegistration, by peers: any LeaderPeers, _ call: ServiceCall<Answer>)
+    func forward(
+        to leader: BrokerRegistration, by peers: any LeaderPeers, _ call: ServiceCall<Response>)
 }
 
 extension PartitionRequest {
-    package var isForFollowers: Bool { false }
+    package var allowsFollower: Bool { false }
     package var transactionalID: String? { nil }
 
     /// Whether the request modifies the partition, which clients may not do to internal topics.

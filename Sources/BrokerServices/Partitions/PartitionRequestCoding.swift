@@ -13,23 +13,23 @@ import Transactions
 
 extension ProduceRequest {
     /// The request in its compact wire form.
-    var pieces: [ByteBuffer] {
+    var buffers: [ByteBuffer] {
         var head = ByteBuffer()
         head.writeProtobufHead(1, length: partition.topic.utf8.count)
         head.writeString(partition.topic)
         head.writeProtobufField(2, varint: Int64(partition.partition))
         head.writeProtobufField(3, varint: Int64(WireAcks(acks).rawValue))
         head.writeProtobufField(4, varint: timeout.milliseconds)
-        if let id = terms.transactionalID {
+        if let id = options.transactionalID {
             head.writeProtobufHead(6, length: id.utf8.count)
             head.writeString(id)
         }
-        if let producer = terms.producer {
+        if let producer = options.producer {
             head.writeProtobufField(7, varint: producer.id)
             head.writeProtobufField(8, varint: Int64(producer.epoch))
         }
-        if let end = terms.expectedEnd { head.writeProtobufField(9, varint: end.rawValue) }
-        if let last = terms.expectedLastSequence {
+        if let end = options.expectedEnd { head.writeProtobufField(9, varint: end.rawValue) }
+        if let last = options.expectedLastSequence {
             head.writeProtobufField(10, varint: Int64(last))
         }
         head.writeProtobufHead(15, length: batches.readableBytes)
@@ -59,7 +59,7 @@ extension WireFetchRequest {
         if let bytes = request.maxBytes { maxBytes = Int32(clamping: bytes) }
         maxWaitMs = Int32(clamping: request.maxWait.milliseconds)
         if let epoch = request.currentLeaderEpoch { currentLeaderEpoch = epoch.rawValue }
-        if let epoch = request.lastReadEpoch { lastReadEpoch = epoch.rawValue }
+        if let epoch = request.lastFetchedEpoch { lastFetchedEpoch = epoch.rawValue }
         isolation = WireIsolation(request.isolation)
         rack = request.rack
         fromReplica = request.fromReplica
@@ -80,7 +80,7 @@ extension FetchOutcome {
                 producerID: $0.producerID, firstOffset: Offset($0.firstOffset),
                 lastOffset: Offset($0.lastOffset), lastStableOffset: 0)
         }
-        unconfirmedMilliseconds = response.unconfirmedMs
+        stalenessMilliseconds = response.stalenessMs
         if response.hasPreferredReadReplica {
             preferredReplica = NodeID(response.preferredReadReplica)
         }
@@ -111,7 +111,7 @@ extension WireListOffsetsRequest {
         switch request.query {
         case .earliest: earliest = true
         case .latest: latest = true
-        case .newest: newest = true
+        case .maxTimestamp: maxTimestamp = true
         case .timestamp(let time): timestamp = time
         case .record(let offset): atOffset = offset.rawValue
         }
@@ -126,7 +126,7 @@ extension OffsetOutcome {
             offset: wire.hasOffset ? Offset(wire.offset) : nil,
             timestamp: wire.hasTimestamp ? wire.timestamp : nil,
             leaderEpoch: LeaderEpoch(wire.leaderEpoch),
-            unconfirmedMilliseconds: wire.unconfirmedMs)
+            stalenessMilliseconds: wire.stalenessMs)
     }
 }
 

@@ -30,7 +30,7 @@ extension PartitionService {
             log = try replica.readable(
                 from: request.offset, currentLeaderEpoch: request.currentLeaderEpoch
             )
-            try replica.check(LastRead(request))
+            try replica.check(FetchPosition(request))
         } catch {
             // The leader's fetch reports this error.
             return nil
@@ -42,7 +42,7 @@ extension PartitionService {
             leader: .init(
                 id: local, rack: image.brokers[local]?.rack,
                 servedBytes: replica.environment.servedBytes.rate(now: replica.shard.now)),
-            followers: leader.followersInTouch(now: replica.shard.now).compactMap { follower in
+            followers: leader.responsiveFollowers(now: replica.shard.now).compactMap { follower in
                 guard let broker = image.brokers[follower], broker.isActive else { return nil }
                 return .init(
                     id: follower, rack: broker.rack,

@@ -12,7 +12,7 @@ package final class PartitionService: Sendable {
     package let metadata: BrokerMetadata
     package let replicas: ReplicaManager
     private let authorizer: Authorizer
-    package let standing: @Sendable () -> BrokerStanding
+    package let brokerStatus: @Sendable () -> BrokerSessionStatus
     /// Verifies transactional writes; if `nil`, they are rejected.
     let transactions: TransactionService?
     private let peers: any LeaderPeers
@@ -28,7 +28,7 @@ package final class PartitionService: Sendable {
         peers: any LeaderPeers, maxFetchBytes: Int,
         replicaSelector: ReplicaSelectorPolicy = .rackAware, authorizer: Authorizer = Authorizer(),
         transactions: TransactionService? = nil,
-        standing: @escaping @Sendable () -> BrokerStanding = { BrokerStanding() }
+        brokerStatus: @escaping @Sendable () -> BrokerSessionStatus = { BrokerSessionStatus() }
     ) {
         self.local = local
         self.metadata = metadata
@@ -38,17 +38,17 @@ package final class PartitionService: Sendable {
         self.authorizer = authorizer
         self.maxFetchBytes = maxFetchBytes
         self.replicaSelector = replicaSelector
-        self.standing = standing
+        self.brokerStatus = brokerStatus
     }
 
     /// Serves the request, forwards it if the call allows that, or fails with the current leader.
     ///
     /// Must be called on the caller's event loop.
     package func perform<Request: PartitionRequest>(
-        _ request: Request, _ call: ServiceCall<Request.Answer>
+        _ request: Request, _ call: ServiceCall<Request.Response>
     ) {
         // Skip a cancelled request: the client no longer expects the write to happen.
-        guard !call.isOver else { return }
+        guard !call.isFinished else { return }
         let image = metadata.current
         do throws(Failure) {
             try authorize(request, of: call.caller)
@@ -59,10 +59,10 @@ package final class PartitionService: Sendable {
             case .here(let replica):
                 request.serve(on: replica, in: self, call)
             case .elsewhere(let leader):
-                guard call.mayBePassedOn, let registration = image.brokers[leader] else {
+                guard call.mayBeForwarded, let registration = image.brokers[leader] else {
                     throw Self.notLeader(request.partition, leader: leader, image: image)
                 }
-                request.pass(to: registration, by: peers, call)
+                request.forward(to: registration, by: peers, call)
             }
         } catch {
             call.fail(error)
@@ -93,7 +93,7 @@ package final class PartitionService: Sendable {
     /// - Parameter batchSize: how many requests start at once. A later call may overtake the rest.
     package func performAll<Request: PartitionRequest>(
         _ requests: [Request], batchSize: Int = ServiceCall<Void>.partsPerBatch,
-        _ call: ServiceCall<[Result<Request.Answer, Failure>]>
+        _ call: ServiceCall<[Result<Request.Response, Failure>]>
     ) {
         call.performParts(count: requests.count, batchSize: batchSize) { index, part in
             self.perform(requests[index], part)
@@ -101,7 +101,9 @@ package final class PartitionService: Sendable {
     }
 
     /// Returns the local replica that serves a repeated request; throws with the current leader if there is none.
-    package func replica(for request: some PartitionRequest, of caller: Caller) throws(Failure) -> Replica {
+    package func replica(for request: some PartitionRequest, of caller: Caller) throws(Failure)
+        -> Replica
+    {
         try authorize(request, of: caller)
         let image = metadata.current
         switch try route(request, in: image) {
@@ -122,7 +124,7 @@ package final class PartitionService: Sendable {
         }
         do throws(Failure) {
             try authorize(request, of: call.caller)
-            request.pass(to: broker, by: peers, call)
+            request.forward(to: broker, by: peers, call)
         } catch {
             call.fail(error)
         }
@@ -163,7 +165,7 @@ package final class PartitionService: Sendable {
                 "partition \(name) has no leader while its in-sync replicas "
                     + "\(state.isr) are down; retry when one is online")
         }
-        if leader != local, !request.isForFollowers || !state.replicas.contains(local) {
+        if leader != local, !request.allowsFollower || !state.replicas.contains(local) {
             return .elsewhere(leader)
         }
         guard let replica = replicas.replica(topic: name.topic, partition: name.partition) else {
@@ -172,7 +174,7 @@ package final class PartitionService: Sendable {
                 "broker \(local) is still opening its replica of \(name); retry shortly")
         }
         // C3: a fenced broker leads nothing. It may learn that before the metadata names the new leader.
-        if Request.isRefusedWhenFenced, standing().isFenced {
+        if Request.isRejectedWhenFenced, brokerStatus().isFenced {
             throw Failure(
                 .notLeaderOrFollower,
                 "broker \(local) is fenced and no longer serves \(name); refresh the metadata"

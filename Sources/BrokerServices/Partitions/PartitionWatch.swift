@@ -26,10 +26,10 @@ package final class PartitionWatch: @unchecked Sendable {
         self.body = body
         let end = max(offset, outcome.highWatermark)
         let epoch = outcome.leaderEpoch
-        replica.eventLoop.runNow { self.begin(beyond: end, in: epoch) }
+        replica.eventLoop.runNow { self.start(beyond: end, in: epoch) }
     }
 
-    private func begin(beyond end: Offset, in epoch: LeaderEpoch) {
+    private func start(beyond end: Offset, in epoch: LeaderEpoch) {
         // The replica's role may have changed since the fetch.
         guard replica.servingEpoch(byFollower: true) == epoch else { return fire() }
         token = replica.whenReadable(beyond: end) { self.fire() }

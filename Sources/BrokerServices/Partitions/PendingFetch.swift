@@ -13,11 +13,11 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
     private let replica: Replica
     private let request: FetchRecordsRequest
     private let maxBytes: Int
-    private let lastRead: LastRead?
+    private let fetchPosition: FetchPosition?
     /// `nil` waits indefinitely.
     private let maxWait: Duration?
     private let owner: ObjectIdentifier
-    private let standing: @Sendable () -> BrokerStanding
+    private let brokerStatus: @Sendable () -> BrokerSessionStatus
     private let completion: @Sendable (Result<FetchOutcome, Failure>) -> Void
     private var phase = Phase.new
     /// Once set, the next read completes the fetch, whatever it returns.
@@ -32,12 +32,12 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
     private enum Phase {
         case new
         case reading(ReplicaRead)
-        case waiting(WaitToken, for: Lack)
+        case waiting(WaitToken, for: WaitReason)
         /// Completed or cancelled.
         case done
     }
 
-    private enum Lack {
+    private enum WaitReason {
         /// Fewer than `minBytes` are available.
         case records
         /// The replica's high watermark is below the request's `minHighWatermark`.
@@ -47,22 +47,22 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
     }
 
     /// How long a follower may take to reach the fetch offset; it usually takes milliseconds.
-    private static let patience = Duration.milliseconds(500)
+    private static let catchUpTimeout = Duration.milliseconds(500)
 
     /// `waitsForever` overrides the request's `maxWait`; `owner` is the connection that gets the response.
     package init(
         _ request: FetchRecordsRequest, from replica: Replica, maxBytes: Int,
         waitsForever: Bool = false, owner: ObjectIdentifier,
-        standing: @escaping @Sendable () -> BrokerStanding = { BrokerStanding() },
+        brokerStatus: @escaping @Sendable () -> BrokerSessionStatus = { BrokerSessionStatus() },
         completion: @escaping @Sendable (Result<FetchOutcome, Failure>) -> Void
     ) {
         self.replica = replica
         self.request = request
         self.maxBytes = maxBytes
-        lastRead = LastRead(request)
+        fetchPosition = FetchPosition(request)
         maxWait = waitsForever ? nil : min(max(.zero, request.maxWait), .maxRequestWait)
         self.owner = owner
-        self.standing = standing
+        self.brokerStatus = brokerStatus
         self.completion = completion
     }
 
@@ -74,13 +74,13 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
         attempt()
     }
 
-    package func isOver(now: MonotonicTime) -> Bool {
+    package func shouldExpire(now: MonotonicTime) -> Bool {
         if now >= deadline { return true }
-        let standing = standing()
+        let brokerStatus = brokerStatus()
         // A fetch with `minHighWatermark` cannot get stale data, so it may keep waiting.
-        if case .waiting(_, for: .highWatermark) = phase { return standing.isFenced }
-        return standing.isFenced || standing.unconfirmedTime > .zero
-            || replica.doubt(now: now, isUnconfirmed: false) != nil
+        if case .waiting(_, for: .highWatermark) = phase { return brokerStatus.isFenced }
+        return brokerStatus.isFenced || brokerStatus.staleness > .zero
+            || replica.stalenessError(now: now, isUnconfirmed: false) != nil
     }
 
     package func expire() {
@@ -94,10 +94,10 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
         case .reading(let read): read.cancel()
         case .waiting(let token, _): token.cancel()
         }
-        conclude()
+        markDone()
     }
 
-    private func conclude() {
+    private func markDone() {
         phase = .done
         replica.shard.waitingFetches.remove(self)
     }
@@ -112,10 +112,10 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
         if let start = idleSince { idleTime += replica.shard.now - start }
         idleSince = nil
         do throws(Failure) {
-            if let (lack, offset) = try missing() {
-                return wait(for: lack, beyond: offset + -1)
+            if let (reason, offset) = try unmetCondition() {
+                return wait(for: reason, beyond: offset + -1)
             }
-            try replica.check(lastRead)
+            try replica.check(fetchPosition)
         } catch {
             return finish(.failure(error))
         }
@@ -123,7 +123,7 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
             of: replica, from: request.offset, maxBytes: maxBytes,
             currentLeaderEpoch: request.currentLeaderEpoch, isolation: request.isolation,
             byFollower: request.fromReplica, waitsForMemory: request.waitsForMemory, owner: owner
-        ) { self.judge($0) }
+        ) { self.handleRead($0) }
         phase = .reading(read)
         read.start()
     }
@@ -131,7 +131,7 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
     /// Returns the high watermark that the replica must reach before reading, or `nil` if it has.
     ///
     /// P21: a follower serves the minimum offset, waits, or fails at the deadline; it never returns older data.
-    private func missing() throws(Failure) -> (Lack, Offset)? {
+    private func unmetCondition() throws(Failure) -> (WaitReason, Offset)? {
         let committedEnd = try replica.committedEnd(
             byFollower: request.fromReplica, currentLeaderEpoch: request.currentLeaderEpoch)
         if let wanted = request.minHighWatermark, committedEnd < wanted {
@@ -145,24 +145,24 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
             return (.highWatermark, wanted)
         }
         if replica.leader == nil, committedEnd < request.offset {
-            guard !isExpired else { throw replica.isBehind(request.offset) }
+            guard !isExpired else { throw replica.laggingError(request.offset) }
             return (.position, request.offset)
         }
         return nil
     }
 
-    private func wait(for lack: Lack, beyond offset: Offset) {
-        if case .position = lack {
-            deadline = min(end, replica.shard.now + Self.patience)
+    private func wait(for reason: WaitReason, beyond offset: Offset) {
+        if case .position = reason {
+            deadline = min(end, replica.shard.now + Self.catchUpTimeout)
         } else {
             deadline = end
         }
         idleSince = replica.shard.now
         replica.shard.waitingFetches.add(self)
-        phase = .waiting(replica.whenReadable(beyond: offset) { self.attempt() }, for: lack)
+        phase = .waiting(replica.whenReadable(beyond: offset) { self.attempt() }, for: reason)
     }
 
-    private func judge(_ result: Result<FetchOutcome, Failure>) {
+    private func handleRead(_ result: Result<FetchOutcome, Failure>) {
         guard case .success(let outcome) = result else { return finish(result) }
         // A read that stopped before the readable end has hit `maxBytes`, so waiting would add nothing.
         let end = outcome.end ?? request.offset
@@ -171,10 +171,10 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
         {
             // The consumer must not mistake the end of a stale replica for the end of the partition.
             if outcome.end == nil,
-                let doubt = replica.doubt(
-                    now: replica.shard.now, isUnconfirmed: standing().unconfirmedTime > .zero)
+                let staleness = replica.stalenessError(
+                    now: replica.shard.now, isUnconfirmed: brokerStatus().staleness > .zero)
             {
-                return finish(.failure(doubt))
+                return finish(.failure(staleness))
             }
             finish(result)
         } else {
@@ -183,13 +183,13 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
     }
 
     private func finish(_ result: Result<FetchOutcome, Failure>) {
-        conclude()
+        markDone()
         if case .success(let outcome) = result, outcome.batches.readableBytes > 0 {
             replica.environment.servedBytes.add(outcome.batches.readableBytes)
             replica.traffic.record(bytesOut: outcome.batches.readableBytes)
         }
-        let standing = standing()
-        guard !standing.isFenced else {
+        let brokerStatus = brokerStatus()
+        guard !brokerStatus.isFenced else {
             return completion(
                 .failure(
                     Failure(
@@ -200,7 +200,7 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
         completion(
             result.map { outcome in
                 var outcome = outcome
-                outcome.unconfirmedMilliseconds = standing.unconfirmedMilliseconds
+                outcome.stalenessMilliseconds = brokerStatus.stalenessMilliseconds
                 outcome.idleTime = idleTime
                 return outcome
             })

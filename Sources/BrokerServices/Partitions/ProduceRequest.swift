@@ -9,7 +9,7 @@ import Transactions
 
 /// Appends record batches to a partition.
 package struct ProduceRequest: PartitionRequest {
-    package static let isRefusedWhenFenced = false
+    package static let isRejectedWhenFenced = false
     package static let operation = AccessOperation.write
     package static let defaultTimeout = PendingWrite.defaultTimeout
 
@@ -19,22 +19,25 @@ package struct ProduceRequest: PartitionRequest {
     package var acks = Acknowledgement.all
     /// How long to wait for `acks`.
     package var timeout = defaultTimeout
-    package var terms = WriteTerms()
+    package var options = AppendOptions()
 
-    package init(partition: PartitionName, batches: ByteBuffer, acks: Acknowledgement = Acknowledgement.all, timeout: Duration = defaultTimeout, terms: WriteTerms = WriteTerms()) {
+    package init(
+        partition: PartitionName, batches: ByteBuffer, acks: Acknowledgement = Acknowledgement.all,
+        timeout: Duration = defaultTimeout, options: AppendOptions = AppendOptions()
+    ) {
         self.partition = partition
         self.batches = batches
         self.acks = acks
         self.timeout = timeout
-        self.terms = terms
+        self.options = options
     }
 
-    package var transactionalID: String? { terms.transactionalID }
+    package var transactionalID: String? { options.transactionalID }
 
     package func serve(
         on replica: Replica, in service: PartitionService, _ call: ServiceCall<ProduceOutcome>
     ) {
-        guard let id = terms.transactionalID else {
+        guard let id = options.transactionalID else {
             return replica.eventLoop.runNow { append(to: replica, call) }
         }
         do throws(Failure) {
@@ -50,12 +53,12 @@ package struct ProduceRequest: PartitionRequest {
             }
             replica.eventLoop.runNow {
                 // T9: append only once the coordinator confirms that the partition is in the open transaction.
-                replica.enlist(producer, of: id) { entry, confirmation in
-                    transactions.enlist(entry, adds: terms.addsPartition, confirmation)
-                } then: { refusal in
-                    guard let refusal else { return append(to: replica, call) }
-                    replica.producers.refused(batches, of: call.caller.principal, with: refusal)
-                    call.fail(refusal)
+                replica.verifyTransaction(producer, of: id) { entry, confirmation in
+                    transactions.enlist(entry, adds: options.addsPartition, confirmation)
+                } then: { rejection in
+                    guard let rejection else { return append(to: replica, call) }
+                    replica.producers.rejected(batches, of: call.caller.principal, with: rejection)
+                    call.fail(rejection)
                 }
             }
         } catch {
@@ -66,7 +69,7 @@ package struct ProduceRequest: PartitionRequest {
     /// The producer of the transaction; `nil` unless all batches are transactional and from one producer.
     private var transactionalProducer: ProducerEpoch? {
         get throws(RecordError) {
-            if let producer = terms.producer { return producer }
+            if let producer = options.producer { return producer }
             let headers = try RecordBatches.headers(of: batches)
             let producers = Set(
                 headers.map { ProducerEpoch(id: $0.producerID, epoch: $0.producerEpoch) })
@@ -76,16 +79,16 @@ package struct ProduceRequest: PartitionRequest {
     }
 
     private func append(to replica: Replica, _ call: ServiceCall<ProduceOutcome>) {
-        var terms = terms
-        terms.principal = call.caller.principal
+        var options = options
+        options.principal = call.caller.principal
         replica.produce(
             batches, from: call.caller.connection, acks: acks,
-            timeout: min(timeout, .maxRequestWait), terms: terms,
+            timeout: min(timeout, .maxRequestWait), options: options,
             onTicket: { ticket in call.whenCancelled { ticket.cancel() } }
         ) { call.complete($0) }
     }
 
-    package func pass(
+    package func forward(
         to leader: BrokerRegistration, by peers: any LeaderPeers,
         _ call: ServiceCall<ProduceOutcome>
     ) {

@@ -14,21 +14,21 @@ package struct RelayedRoute {
     }
 
     /// Whether the client wants to read from a nearby replica.
-    let isNear: Bool
+    let prefersNearby: Bool
     private var replica: NodeID?
     private var servingSince = NIODeadline.uptimeNanoseconds(0)
-    private var refusals = 0
-    private var nextQuestion = NIODeadline.uptimeNanoseconds(0)
+    private var failures = 0
+    private var nextSelection = NIODeadline.uptimeNanoseconds(0)
 
-    private static let questionInterval = TimeAmount.minutes(5)
+    private static let selectionInterval = TimeAmount.minutes(5)
     /// The backoff is reset after a replica has served for this long.
-    private static let memory = TimeAmount.minutes(2)
+    private static let backoffResetTime = TimeAmount.minutes(2)
 
-    package init(isNear: Bool) { self.isNear = isNear }
+    package init(prefersNearby: Bool) { self.prefersNearby = prefersNearby }
 
     package func next(now: NIODeadline) -> Step {
-        guard isNear else { return .leader(asks: false) }
-        if now >= nextQuestion { return .leader(asks: true) }
+        guard prefersNearby else { return .leader(asks: false) }
+        if now >= nextSelection { return .leader(asks: true) }
         return replica.map { .replica($0) } ?? .leader(asks: false)
     }
 
@@ -36,14 +36,14 @@ package struct RelayedRoute {
     package mutating func suggested(_ replica: NodeID?, now: NIODeadline) {
         if replica != self.replica { servingSince = now }
         self.replica = replica
-        nextQuestion = now + Self.questionInterval
+        nextSelection = now + Self.selectionInterval
     }
 
     /// Records that the replica failed a fetch.
-    package mutating func refused(now: NIODeadline) {
-        if servingSince + Self.memory < now { refusals = 0 }
+    package mutating func replicaFailed(now: NIODeadline) {
+        if servingSince + Self.backoffResetTime < now { failures = 0 }
         replica = nil
-        nextQuestion = now + .seconds(min(60, 1 << Int64(min(refusals, 6))))
-        refusals += 1
+        nextSelection = now + .seconds(min(60, 1 << Int64(min(failures, 6))))
+        failures += 1
     }
 }

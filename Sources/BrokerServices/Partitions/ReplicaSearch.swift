@@ -4,7 +4,6 @@ import NodeCore
 import Network
 import Records
 import Replicas
-import Replication
 import Storage
 
 /// One search request on a leader's log, split into short steps so that other work runs between them.
@@ -26,15 +25,15 @@ final class ReplicaSearch: LogReader, @unchecked Sendable {
     private var deadline = NIODeadline.distantFuture
     private var readBytes = 0
     /// The memory for the batches that pass between threads, and finally for the hits.
-    private var share: MemoryBudget.Share?
+    private var reservation: MemoryBudget.Reservation?
     /// Cancels the wait for memory or for a worker.
-    private var giveUp: (() -> Void)?
-    var suspendedRead: SuspendedRead<SiftedBatches>?
+    private var cancelWait: (() -> Void)?
+    var suspendedRead: SuspendedRead<FilteredRead>?
 
     /// No step starts after this time, so that the caller sees progress.
     private static let maxTime = TimeAmount.milliseconds(250)
-    private static let readBytesOfStep = 8 << 20
-    private static let keptBytesOfStep = 1 << 20
+    private static let maxReadBytesPerStep = 8 << 20
+    private static let maxKeptBytesPerStep = 1 << 20
 
     /// - Parameters:
     ///   - owner: the connection that the response goes to.
@@ -58,13 +57,13 @@ final class ReplicaSearch: LogReader, @unchecked Sendable {
             position = min(max(request.fromOffset, log.logStartOffset), end)
             offsets = position..<end
             guard !offsets.isEmpty else { return finish(in: log) }
-            let taken = replica.environment.memory.take(Self.keptBytesOfStep, for: owner) {
-                share in
-                self.replica.eventLoop.execute { self.begin(with: share) }
+            let taken = replica.environment.memory.take(Self.maxKeptBytesPerStep, for: owner) {
+                reservation in
+                self.replica.eventLoop.execute { self.begin(with: reservation) }
             }
             switch taken {
-            case .share(let share): begin(with: share)
-            case .waits(let waiter): giveUp = { waiter.cancel() }
+            case .share(let reservation): begin(with: reservation)
+            case .waits(let waiter): cancelWait = { waiter.cancel() }
             }
         }
     }
@@ -72,14 +71,14 @@ final class ReplicaSearch: LogReader, @unchecked Sendable {
     /// Drops the request; the completion is not called.
     func cancel() {
         completion = nil
-        share = nil
+        reservation = nil
         suspendedRead?.cancel()
-        giveUp.take()?()
+        cancelWait.take()?()
     }
 
-    private func begin(with share: MemoryBudget.Share) {
+    private func begin(with reservation: MemoryBudget.Reservation) {
         attempt { log throws(Failure) in
-            self.share = share
+            self.reservation = reservation
             deadline = replica.eventLoop.now + Self.maxTime
             try step(in: log)
         }
@@ -88,11 +87,11 @@ final class ReplicaSearch: LogReader, @unchecked Sendable {
     private func step(in log: Log) throws(Failure) {
         if let error = replica.repair.failure(at: position) { throw error }
         read(log, at: position) { () throws(LogError) in
-            try log.sift(
+            try log.readFiltered(
                 from: position, below: offsets.upperBound,
                 readable: replica.readableEnd(request.isolation), filter: request.filter,
-                maxReadBytes: min(Self.readBytesOfStep, request.maxScanBytes - readBytes),
-                maxKeptBytes: share?.byteCount ?? 0)
+                maxReadBytes: min(Self.maxReadBytesPerStep, request.maxScanBytes - readBytes),
+                maxKeptBytes: reservation?.byteCount ?? 0)
         }
     }
 
@@ -102,32 +101,34 @@ final class ReplicaSearch: LogReader, @unchecked Sendable {
 
     func readFailed(_ failure: Failure) { complete(.failure(failure)) }
 
-    func readCompleted(_ sifted: SiftedBatches?, in log: Log) {
+    func readCompleted(_ filtered: FilteredRead?, in log: Log) {
         attempt { log throws(Failure) in
-            try examine(sifted ?? SiftedBatches(end: offsets.upperBound), of: log)
+            try examine(filtered ?? FilteredRead(end: offsets.upperBound), of: log)
         }
     }
 
-    private func examine(_ sifted: SiftedBatches, of log: Log) throws(Failure) {
+    private func examine(_ filtered: FilteredRead, of log: Log) throws(Failure) {
         let rest = position..<offsets.upperBound
-        let aborted = try abortedRecords(among: sifted, of: log)
-        guard sifted.batches.readableBytes > 0 else {
+        let aborted = try abortedRecords(among: filtered, of: log)
+        guard filtered.batches.readableBytes > 0 else {
             // In a later turn, since any number of segments may be skipped at once.
-            return replica.eventLoop.executeYielding { self.advance(past: sifted, stoppedAt: nil) }
+            return replica.eventLoop.executeYielding {
+                self.advance(past: filtered, stoppedAt: nil)
+            }
         }
         let ticket = replica.environment.workers.perform(
             for: owner, maxBytes: Compression.maxDecompressedBytes, on: replica.eventLoop
         ) { [found] in
             Result { () throws(RecordError) -> (RecordSearch, Offset?) in
                 var found = found
-                let stop = try found.look(through: sifted.batches, at: rest, leavingOut: aborted)
+                let stop = try found.scan(through: filtered.batches, at: rest, leavingOut: aborted)
                 return (found, stop)
             }
         } then: { result in
             switch result {
             case .success((let found, let stop))?:
                 self.found = found
-                self.advance(past: sifted, stoppedAt: stop)
+                self.advance(past: filtered, stoppedAt: stop)
             case .failure(let error)?:
                 self.complete(
                     .failure(
@@ -136,27 +137,27 @@ final class ReplicaSearch: LogReader, @unchecked Sendable {
             case nil: self.complete(.failure(self.replica.unavailable()))
             }
         }
-        giveUp = { ticket.cancel() }
+        cancelWait = { ticket.cancel() }
     }
 
     private func abortedRecords(
-        among sifted: SiftedBatches, of log: Log
+        among filtered: FilteredRead, of log: Log
     ) throws(Failure) -> AbortedRecords {
-        guard request.isolation == .committed, sifted.batches.readableBytes > 0 else {
+        guard request.isolation == .committed, filtered.batches.readableBytes > 0 else {
             return AbortedRecords()
         }
         do throws(LogError) {
-            return AbortedRecords(try log.abortedTransactions(from: position, below: sifted.end))
+            return AbortedRecords(try log.abortedTransactions(from: position, below: filtered.end))
         } catch {
             throw replica.readFailed(error)
         }
     }
 
     /// - Parameter stop: the first offset of the kept batches that has not been scanned.
-    private func advance(past sifted: SiftedBatches, stoppedAt stop: Offset?) {
+    private func advance(past filtered: FilteredRead, stoppedAt stop: Offset?) {
         attempt { log throws(Failure) in
-            position = min(stop ?? sifted.end, offsets.upperBound)
-            readBytes += sifted.readBytes
+            position = min(stop ?? filtered.end, offsets.upperBound)
+            readBytes += filtered.readBytes
             guard position < offsets.upperBound, !found.isFull, readBytes < request.maxScanBytes,
                 replica.eventLoop.now < deadline
             else { return finish(in: log) }
@@ -177,19 +178,19 @@ final class ReplicaSearch: LogReader, @unchecked Sendable {
 
     private func finish(in log: Log) {
         let end = offsets.upperBound
-        share?.resize(to: found.bytesOfHits)
+        reservation?.resize(to: found.bytesOfHits)
         complete(
             .success(
                 SearchOutcome(
                     hits: found.hits, nextOffset: position < end ? position : nil, endOffset: end,
                     scannedBytes: log.approximateBytes(from: offsets.lowerBound, below: position),
                     remainingBytes: log.approximateBytes(from: position, below: end),
-                    share: share)))
+                    reservation: reservation)))
     }
 
     private func complete(_ result: Result<SearchOutcome, Failure>) {
-        share = nil
-        giveUp = nil
+        reservation = nil
+        cancelWait = nil
         completion.take()?(result)
     }
 }

@@ -9,7 +9,7 @@ package import Replicas
 
 /// Scans part of a partition for matching records, and returns the offset to resume from.
 package struct SearchRequest: PartitionRequest {
-    package static let isRefusedWhenFenced = true
+    package static let isRejectedWhenFenced = true
     package static let operation = AccessOperation.read
 
     package var partition: PartitionName
@@ -22,7 +22,12 @@ package struct SearchRequest: PartitionRequest {
     package var maxHitBytes = 4 << 10
     package var maxScanBytes = 1 << 30
 
-    package init(partition: PartitionName, filter: RecordFilter = RecordFilter(), fromOffset: Offset = Offset(0), toOffset: Offset = Offset.max, isolation: ReadIsolation = ReadIsolation.committed, maxHits: Int = 100, maxHitBytes: Int = 4 << 10, maxScanBytes: Int = 1 << 30) {
+    package init(
+        partition: PartitionName, filter: RecordFilter = RecordFilter(),
+        fromOffset: Offset = Offset(0), toOffset: Offset = Offset.max,
+        isolation: ReadIsolation = ReadIsolation.committed, maxHits: Int = 100,
+        maxHitBytes: Int = 4 << 10, maxScanBytes: Int = 1 << 30
+    ) {
         self.partition = partition
         self.filter = filter
         self.fromOffset = fromOffset
@@ -43,7 +48,7 @@ package struct SearchRequest: PartitionRequest {
         replica.eventLoop.runNow { search.start() }
     }
 
-    package func pass(
+    package func forward(
         to leader: BrokerRegistration, by peers: any LeaderPeers,
         _ call: ServiceCall<SearchOutcome>
     ) {
@@ -61,5 +66,5 @@ package struct SearchOutcome: Sendable {
     package var scannedBytes: Int64 = 0
     package var remainingBytes: Int64 = 0
     /// Charges the hits to response memory until they are sent; `nil` for a forwarded search.
-    package var share: MemoryBudget.Share?
+    package var reservation: MemoryBudget.Reservation?
 }

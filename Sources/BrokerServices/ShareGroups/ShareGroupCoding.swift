@@ -8,9 +8,9 @@ import NodeCore
 import ShareGroups
 import SwiftProtobuf
 
-extension Verdict {
-    init(_ wire: WireRecordVerdict) throws(Failure) {
-        switch wire.verdict {
+extension AcknowledgeType {
+    init(_ wire: WireAcknowledgement) throws(Failure) {
+        switch wire.type {
         case .accept: self = .accept
         case .renew: self = .renew
         case .reject: self = .reject(reason: wire.reason)
@@ -26,9 +26,9 @@ extension Verdict {
     }
 }
 
-extension QueueSettings {
+extension ShareGroupSettings {
     /// Applies the settings that are present in `wire`.
-    mutating func take(_ wire: WireQueueSettings) {
+    mutating func apply(_ wire: WireQueueSettings) {
         if wire.start != .unspecified { startsAtEnd = wire.start == .latest }
         if wire.hasLockMs { lockDuration = .milliseconds(wire.lockMs) }
         if wire.hasMaxDeliveries { maxDeliveries = wire.maxDeliveries }
@@ -49,7 +49,7 @@ extension WireQueueSettings {
         deadLetterTopic = Self.hiddenTopic
     }
 
-    init(_ settings: QueueSettings) {
+    init(_ settings: ShareGroupSettings) {
         self.init()
         start = settings.startsAtEnd.map { $0 ? .latest : .earliest } ?? .unspecified
         lockMs = Int32(clamping: settings.lockDuration.milliseconds)
@@ -61,7 +61,7 @@ extension WireQueueSettings {
 }
 
 extension WireAcquireResponse {
-    init(_ acquired: Acquired, in image: MetadataImage) {
+    init(_ acquired: AcquireResponse, in image: MetadataImage) {
         self.init()
         lockMs = Int32(clamping: acquired.lockDuration.milliseconds)
         records = acquired.deliveries.map { delivery in
@@ -87,32 +87,36 @@ extension WireQueueDescription {
                 || settings.deadLetterTopic == WireQueueSettings.hiddenTopic
         else { return }
         for index in blocked.indices
-        where blocked[index].reason == QueueStatus.Reason.deadLetterFailure.rawValue {
+        where blocked[index].reason == ShareGroupStatus.Reason.deadLetterFailure.rawValue {
             blocked[index].message =
                 "dead letters cannot be written; ask an operator to run `millrace cluster health`"
         }
     }
 
     /// Omits the partitions.
-    init(_ queue: Queue, named name: String) {
+    init(_ shareGroup: ShareGroup, named name: String) {
         self.init()
-        (group, settings, workers) = (name, WireQueueSettings(queue.settings), queue.workers)
+        (group, settings, workers) = (
+            name, WireQueueSettings(shareGroup.settings), shareGroup.consumers
+        )
     }
 }
 
 extension WireQueuePartitionDescription {
-    init(_ state: QueuePartition, _ name: PartitionName, at time: Moment) {
+    init(_ state: SharePartition, _ name: PartitionName, at time: CoordinatorTime) {
         self.init()
         (topic, partition) = (name.topic, name.partition)
         (startOffset, nextOffset) = (state.start.rawValue, state.next.rawValue)
         unfinished = Int32(clamping: state.unfinishedCount)
         delayed = Int32(clamping: state.delayedCount(wallClock: time.wallClock))
-        behindKey = Int32(clamping: state.behindKeyCount)
-        (givenUp, missed) = (state.givenUp, state.missed)
-        held = state.held.map { run in
+        blockedByKey = Int32(clamping: state.blockedByKeyCount)
+        (discarded, expired) = (state.discarded, state.expired)
+        acquired = state.acquired.map { run in
             .with {
                 ($0.offset, $0.count) = (run.offset.rawValue, Int32(clamping: run.count))
-                ($0.worker, $0.since, $0.deliveryCount) = (run.worker, run.since, run.deliveries)
+                ($0.worker, $0.acquiredAt, $0.deliveryCount) = (
+                    run.consumer, run.since, run.deliveries
+                )
             }
         }
     }

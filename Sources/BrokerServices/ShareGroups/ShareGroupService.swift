@@ -4,7 +4,6 @@ package import DataProtos
 package import Essentials
 import HashTreeCollections
 package import Metadata
-import NIOCore
 package import NodeCore
 import ShareGroups
 import RPC
@@ -14,18 +13,22 @@ package import SwiftProtobuf
 ///
 /// Requests and responses are the messages of `millrace.v1.Queues`, because brokers forward them in that form.
 package struct ShareGroupService: Sendable {
-    package typealias Method<Request: Message & Sendable, Response: Message & Sendable> = CoordinatorMethod<
-        CoordinatedQueues, Request, Response
-    >
+    package typealias Method<Request: Message & Sendable, Response: Message & Sendable> =
+        CoordinatorMethod<
+            CoordinatedShareGroups, Request, Response
+        >
 
     /// The most partitions, acknowledgements or offsets in one request.
     package static let maxCount = 10_000
 
-    package let coordinators: Coordinators<CoordinatedQueues>
+    package let coordinators: Coordinators<CoordinatedShareGroups>
     package let peers: BrokerPeers
     package let authorizer: Authorizer
 
-    package init(coordinators: Coordinators<CoordinatedQueues>, peers: BrokerPeers, authorizer: Authorizer) {
+    package init(
+        coordinators: Coordinators<CoordinatedShareGroups>, peers: BrokerPeers,
+        authorizer: Authorizer
+    ) {
         self.coordinators = coordinators
         self.peers = peers
         self.authorizer = authorizer
@@ -49,7 +52,9 @@ package struct ShareGroupService: Sendable {
             TopicReference(id: id), in: image, for: GroupOperation.consume, of: caller)
     }
 
-    package func visibility(for caller: Caller) -> Visibility { Visibility(authorizer, for: caller) }
+    package func visibility(for caller: Caller) -> Visibility {
+        Visibility(authorizer, for: caller)
+    }
 
     /// Returns a method that authorizes a request for what `needs` returns, and serves it at the group's coordinator.
     private func method<Request, Response>(
@@ -57,7 +62,8 @@ package struct ShareGroupService: Sendable {
         needs: @escaping @Sendable (Request) -> (group: String, GroupOperation, topics: [String]),
         also check: @escaping @Sendable (Request, Caller) throws(Failure) -> Void = { _, _ in },
         _ serve:
-            @escaping @Sendable (Request, CoordinatedQueues, ServiceCall<Response>) throws(Failure)
+            @escaping @Sendable (Request, CoordinatedShareGroups, ServiceCall<Response>)
+            throws(Failure)
             -> Void
     ) -> Method<Request, Response> {
         Method(path: MethodPath.queues + name, coordinators: coordinators, peers: peers) {
@@ -68,7 +74,9 @@ package struct ShareGroupService: Sendable {
             try check(request, caller)
             return group
         } here: { request, partition, call in
-            partition.serve(call) { queues throws(Failure) in try serve(request, queues, call) }
+            partition.serve(call) { shareGroups throws(Failure) in
+                try serve(request, shareGroups, call)
+            }
         }
     }
 
@@ -100,7 +108,7 @@ package struct ShareGroupService: Sendable {
 
     package var acquire: Method<WireAcquireRequest, WireAcquireResponse> {
         method("Acquire", needs: { ($0.group, .consume, $0.topics + $0.partitions.map(\.topic)) }) {
-            request, queues, call throws(Failure) in
+            request, shareGroups, call throws(Failure) in
             let image = image
             var wanted = Set(
                 try request.partitions.map { name throws(Failure) in
@@ -117,26 +125,30 @@ package struct ShareGroupService: Sendable {
                 try Self.check(count: wanted.count)
             }
             guard !wanted.isEmpty else { throw Failure(.invalidRequest, "name at least one topic") }
-            var acquisition = Acquisition(worker: request.worker, partitions: wanted.sorted())
+            var acquisition = AcquireRequest(consumer: request.worker, partitions: wanted.sorted())
             acquisition.maxRecords = Int(request.maxRecords)
             acquisition.maxWait = Self.maxWait(of: request)
             acquisition.startsAtEnd = request.start == .latest
-            try queues.acquire(
+            try shareGroups.acquire(
                 acquisition, in: request.group,
                 call.converting { WireAcquireResponse($0, in: image) })
         }
     }
 
     package var acknowledge: Method<WireAcknowledgeRequest, WireAcknowledgeResponse> {
-        method("Acknowledge", needs: { ($0.group, .consume, $0.verdicts.map(\.topic)) }) {
-            request, queues, call throws(Failure) in
+        method("Acknowledge", needs: { ($0.group, .consume, $0.acknowledgements.map(\.topic)) }) {
+            request, shareGroups, call throws(Failure) in
             let image = image
             try Self.check(
-                count: request.verdicts.reduce(request.left.count) { $0 + Int(max(1, $1.count)) })
+                count: request.acknowledgements.reduce(request.releasePartitions.count) {
+                    $0 + Int(max(1, $1.count))
+                })
             let left = Set(
-                request.left.compactMap { try? partition($0.partition, of: $0.topic, in: image) })
-            let leaves = { (id: TopicPartition) in request.leaves || left.contains(id) }
-            let verdicts = try request.verdicts.map { wire throws(Failure) in
+                request.releasePartitions.compactMap {
+                    try? partition($0.partition, of: $0.topic, in: image)
+                })
+            let leaves = { (id: TopicPartition) in request.releaseAll || left.contains(id) }
+            let acknowledgements = try request.acknowledgements.map { wire throws(Failure) in
                 guard (0..<Int64.max / 2).contains(wire.offset), wire.count >= 0 else {
                     throw Failure(.invalidRequest, "offsets and counts must not be negative")
                 }
@@ -145,20 +157,20 @@ package struct ShareGroupService: Sendable {
                     partition: TopicPartition(
                         topic: image.topicIDs[wire.topic] ?? .zero, partition: wire.partition),
                     offsets: Offset(wire.offset)..<Offset(wire.offset + Int64(max(1, wire.count))),
-                    verdict: try Verdict(wire)
+                    verdict: try AcknowledgeType(wire)
                 )
             }
-            try queues.change(call) { coordinator, time throws(Failure) in
-                let refusals = try coordinator.acknowledge(
-                    verdicts, by: request.worker,
-                    leaves: request.leaves || !left.isEmpty ? leaves : nil, in: request.group,
+            try shareGroups.change(call) { coordinator, time throws(Failure) in
+                let errors = try coordinator.acknowledge(
+                    acknowledgements, by: request.worker,
+                    leaves: request.releaseAll || !left.isEmpty ? leaves : nil, in: request.group,
                     at: time)
                 var response = WireAcknowledgeResponse()
-                for case (let index, let refusal?) in refusals.enumerated() {
-                    response.refused.append(
+                for case (let index, let failure?) in errors.enumerated() {
+                    response.errors.append(
                         .with {
                             ($0.index, $0.error, $0.message) = (
-                                Int32(index), refusal.kafkaCode.name, refusal.message
+                                Int32(index), failure.kafkaCode.name, failure.message
                             )
                         })
                 }
@@ -181,11 +193,11 @@ package struct ShareGroupService: Sendable {
                 try InternalTopics.protect(topic, from: "take dead letters")
                 _ = try partition(0, of: topic, in: image)
             }
-        ) { request, queues, call throws(Failure) in
-            try queues.change(call) { coordinator, _ throws(Failure) in
+        ) { request, shareGroups, call throws(Failure) in
+            try shareGroups.change(call) { coordinator, _ throws(Failure) in
                 WireQueueSettings(
                     try coordinator.configure(request.group, by: call.caller.principal) {
-                        $0.take(request.settings)
+                        $0.apply(request.settings)
                     }
                 )
             }
@@ -194,10 +206,10 @@ package struct ShareGroupService: Sendable {
 
     package var redeliver: Method<WireRedeliverRequest, WireRedeliverResponse> {
         method("Redeliver", needs: { ($0.group, .consume, [$0.topic]) }) {
-            request, queues, call throws(Failure) in
+            request, shareGroups, call throws(Failure) in
             try Self.check(count: request.offsets.count)
             let id = try partition(request.partition, of: request.topic, in: image)
-            try queues.change(call) { coordinator, _ throws(Failure) in
+            try shareGroups.change(call) { coordinator, _ throws(Failure) in
                 try coordinator.redeliver(
                     request.offsets.map { Offset($0) }, of: id, in: request.group)
                 return WireRedeliverResponse()
@@ -206,18 +218,20 @@ package struct ShareGroupService: Sendable {
     }
 
     package var describe: Method<WireDescribeQueueRequest, WireQueueDescription> {
-        method("Describe", needs: { ($0.group, .describe, []) }) { request, queues, call in
-            queues.log.answer(call) { () throws(Failure) in
-                let (queue, image) = (try queues.coordinator.queue(request.group), image)
-                var description = WireQueueDescription(queue, named: request.group)
-                description.partitions = queue.partitions.compactMap { id, partition in
+        method("Describe", needs: { ($0.group, .describe, []) }) { request, shareGroups, call in
+            shareGroups.log.respond(call) { () throws(Failure) in
+                let (shareGroup, image) = (
+                    try shareGroups.coordinator.shareGroup(request.group), image
+                )
+                var description = WireQueueDescription(shareGroup, named: request.group)
+                description.partitions = shareGroup.partitions.compactMap { id, partition in
                     image.topics[id.topic].map {
                         WireQueuePartitionDescription(
                             partition, PartitionName(topic: $0.name, partition: id.partition),
-                            at: queues.log.time)
+                            at: shareGroups.log.time)
                     }
                 }.sorted { ($0.topic, $0.partition) < ($1.topic, $1.partition) }
-                description.blocked = queues.status(of: request.group).blocked.map { blocked in
+                description.blocked = shareGroups.status(of: request.group).blocked.map { blocked in
                     WireBlockedQueuePartition.with {
                         ($0.topic, $0.partition) = (
                             blocked.partition.topic, blocked.partition.partition
@@ -234,8 +248,8 @@ package struct ShareGroupService: Sendable {
 
     package var delete: Method<WireDeleteQueueRequest, WireDeleteQueueResponse> {
         method("Delete", needs: { ($0.group, .administer, []) }) {
-            request, queues, call throws(Failure) in
-            try queues.change(call) { coordinator, _ throws(Failure) in
+            request, shareGroups, call throws(Failure) in
+            try shareGroups.change(call) { coordinator, _ throws(Failure) in
                 try coordinator.delete(request.group)
                 return WireDeleteQueueResponse()
             }
@@ -252,8 +266,8 @@ package struct ShareGroupService: Sendable {
         }
         coordinators.collect(MethodPath.queues + "List", WireListQueuesRequest(), by: peers, listed)
         {
-            queues in
-            queues.coordinator.queues.map { WireQueueDescription($1, named: $0) }
+            shareGroups in
+            shareGroups.coordinator.groups.map { WireQueueDescription($1, named: $0) }
         } items: { (response: WireListQueuesResponse) in
             response.groups
         }

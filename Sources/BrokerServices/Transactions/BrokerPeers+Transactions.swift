@@ -17,13 +17,13 @@ extension BrokerPeers: TransactionPeers {
             $0.transactionalID = entry.transactionalID
             $0.producer = entry.producer.wire
             $0.participant = entry.participant.wire
-            $0.adds = adds
+            $0.addIfMissing = adds
         }
         send(
             request, to: coordinator, MethodPath.participants + "Enlist",
             timeout: .seconds(7), for: call
         ) {
-            (response: WireEnlistResponse) in response.number
+            (response: WireEnlistResponse) in response.transactionNumber
         }
     }
 
@@ -34,7 +34,7 @@ extension BrokerPeers: TransactionPeers {
         let request = WireWriteMarkerRequest.with {
             $0.participant = marker.participant.wire
             $0.decision = marker.decision.wire
-            $0.number = marker.number
+            $0.transactionNumber = marker.number
             $0.coordinatorEpoch = marker.coordinatorEpoch
             $0.leaderEpoch = leaderEpoch.rawValue
         }

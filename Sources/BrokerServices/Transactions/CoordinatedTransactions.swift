@@ -15,7 +15,7 @@ package final class CoordinatedTransactions: CoordinatedState {
     package let log: CoordinatorLog
     package private(set) var coordinator: TransactionCoordinator
     private let route: MarkerRoute
-    private let calls = CoordinatorCalls<TransactionAnswer>()
+    private let calls = CoordinatorCalls<TransactionResponse>()
 
     init(_ log: CoordinatorLog, node: NodeConfiguration, route: MarkerRoute) {
         self.log = log
@@ -29,9 +29,9 @@ package final class CoordinatedTransactions: CoordinatedState {
     }
 
     package func replay(_ record: StoredRecord) throws(Failure) { try coordinator.replay(record) }
-    package func loaded() { take(coordinator.loaded(at: log.time)) }
+    package func finishLoading() { apply(coordinator.finishLoading(at: log.time)) }
     package var nextDeadline: MonotonicTime? { coordinator.nextDeadline }
-    package func tick() { take(coordinator.tick(at: log.time)) }
+    package func tick() { apply(coordinator.tick(at: log.time)) }
 
     package func end(_ error: Failure) {
         coordinator.close()
@@ -40,24 +40,25 @@ package final class CoordinatedTransactions: CoordinatedState {
 
     /// Throws if the log is not writable or too many calls are pending.
     func perform(
-        _ request: TransactionRequest, for id: String, _ call: ServiceCall<TransactionAnswer>
+        _ request: TransactionRequest, for id: String, _ call: ServiceCall<TransactionResponse>
     ) throws(Failure) {
         try log.checkWritable()
         let number = try calls.add(call)
         // T9: no record enters a partition outside its transaction. Within one producer epoch, only this check stops a
         // coordinator that has just been replaced from verifying a write.
-        if case .verify = request { log.prove() }
-        take(coordinator.perform(request, for: id, by: call.caller.principal, number, at: log.time))
+        if case .verify = request { log.confirmLeadership() }
+        apply(
+            coordinator.perform(request, for: id, by: call.caller.principal, number, at: log.time))
     }
 
-    private func take(_ output: TransactionOutput) {
+    private func apply(_ output: TransactionOutput) {
         log.add(output.records)
-        calls.tell(output.answers, after: log)
+        calls.respond(output.responses, after: log)
         guard !output.markers.isEmpty else { return }
         // T6: no marker before the decision is committed.
-        log.hold { [self, all = output.markers] in
+        log.afterCommit { [self, all = output.markers] in
             for markers in all { write(markers) }
-        } giveUp: { _ in
+        } onFailure: { _ in
         }
     }
 
@@ -66,7 +67,7 @@ package final class CoordinatedTransactions: CoordinatedState {
         let written = { [self] in
             missing -= 1
             guard missing == 0 else { return }
-            take(
+            apply(
                 coordinator.markersWritten(
                     of: markers.transactionalID, number: markers.number, at: log.time))
         }

@@ -23,7 +23,10 @@ package struct MarkerRoute: Sendable {
     package let groups: Coordinators<CoordinatedGroups>
     package let peers: any TransactionPeers
 
-    package init(partitions: PartitionService, groups: Coordinators<CoordinatedGroups>, peers: any TransactionPeers) {
+    package init(
+        partitions: PartitionService, groups: Coordinators<CoordinatedGroups>,
+        peers: any TransactionPeers
+    ) {
         self.partitions = partitions
         self.groups = groups
         self.peers = peers
@@ -32,7 +35,9 @@ package struct MarkerRoute: Sendable {
     /// Responds when the marker is committed or not needed; on the caller's event loop.
     ///
     /// - Parameter leaderEpoch: the epoch that a remote transaction coordinator knows.
-    package func write(_ marker: Marker, in leaderEpoch: LeaderEpoch? = nil, _ call: ServiceCall<Void>) {
+    package func write(
+        _ marker: Marker, in leaderEpoch: LeaderEpoch? = nil, _ call: ServiceCall<Void>
+    ) {
         switch marker.participant {
         case .partition(let id):
             let image = partitions.metadata.current

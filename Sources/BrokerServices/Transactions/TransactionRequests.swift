@@ -5,11 +5,10 @@ import NIOCore
 package import NodeCore
 package import Replicas
 import Storage
-import Transactions
 
 /// Writes a transaction marker to a partition; only brokers send it.
 struct MarkerRequest: PartitionRequest {
-    static let isRefusedWhenFenced = false
+    static let isRejectedWhenFenced = false
     static let operation = AccessOperation.write
 
     var partition: PartitionName
@@ -23,7 +22,9 @@ struct MarkerRequest: PartitionRequest {
         replica.eventLoop.runNow { replica.write(marker, in: leaderEpoch) { call.complete($0) } }
     }
 
-    func pass(to leader: BrokerRegistration, by peers: any LeaderPeers, _ call: ServiceCall<Void>) {
+    func forward(
+        to leader: BrokerRegistration, by peers: any LeaderPeers, _ call: ServiceCall<Void>
+    ) {
         peers.write(marker, in: leaderEpoch, at: leader, call)
     }
 }
@@ -40,7 +41,7 @@ package struct ProducersRequest: PartitionRequest {
         package var transactionStart: Offset?
     }
 
-    package static let isRefusedWhenFenced = true
+    package static let isRejectedWhenFenced = true
     package static let operation = AccessOperation.read
 
     package var partition: PartitionName
@@ -51,7 +52,9 @@ package struct ProducersRequest: PartitionRequest {
         self.isOpenOnly = isOpenOnly
     }
 
-    package func serve(on replica: Replica, in service: PartitionService, _ call: ServiceCall<[Producer]>) {
+    package func serve(
+        on replica: Replica, in service: PartitionService, _ call: ServiceCall<[Producer]>
+    ) {
         replica.eventLoop.runNow {
             guard let log = replica.log, replica.leader != nil else {
                 return call.fail(replica.unavailable())
@@ -71,7 +74,7 @@ package struct ProducersRequest: PartitionRequest {
         }
     }
 
-    package func pass(
+    package func forward(
         to leader: BrokerRegistration, by peers: any LeaderPeers, _ call: ServiceCall<[Producer]>
     ) {
         peers.describeProducers(self, at: leader, call)

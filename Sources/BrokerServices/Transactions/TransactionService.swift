@@ -68,7 +68,9 @@ package final class TransactionService: Sendable {
         }
     }
 
-    package func visibility(for caller: Caller) -> Visibility { Visibility(authorizer, for: caller) }
+    package func visibility(for caller: Caller) -> Visibility {
+        Visibility(authorizer, for: caller)
+    }
 
     // MARK: For clients
 
@@ -82,7 +84,7 @@ package final class TransactionService: Sendable {
     package func describe(_ id: String, _ call: ServiceCall<Transaction>) {
         if let denial = denial(.describe(id: id), of: call.caller) { return call.fail(denial) }
         coordinators.serve(id, call) { state in
-            state.log.answer(call) { () throws(Failure) in
+            state.log.respond(call) { () throws(Failure) in
                 guard let transaction = state.coordinator.transactions[id] else {
                     throw Failure(.transactionalIDNotFound, "there is no transactional id '\(id)'")
                 }
@@ -94,7 +96,7 @@ package final class TransactionService: Sendable {
     /// Adds a group to the transaction, so that the producer can commit offsets for it.
     package func add(
         group: String, by producer: ProducerEpoch, for id: String,
-        _ call: ServiceCall<TransactionAnswer>
+        _ call: ServiceCall<TransactionResponse>
     ) {
         do throws(Failure) {
             try authorize(.commitOffsets(id: id, group: group), of: call.caller)
@@ -107,7 +109,7 @@ package final class TransactionService: Sendable {
 
     /// Serves the request if this broker is the coordinator, and otherwise fails it with `NOT_COORDINATOR`.
     package func perform(
-        _ request: TransactionRequest, for id: String, _ call: ServiceCall<TransactionAnswer>
+        _ request: TransactionRequest, for id: String, _ call: ServiceCall<TransactionResponse>
     ) {
         if let denial = denial(.write(id: id), of: call.caller) { return call.fail(denial) }
         coordinators.serve(id, call) { state throws(Failure) in
@@ -117,7 +119,7 @@ package final class TransactionService: Sendable {
 
     package func initialize(
         _ id: String, timeout: Duration, resuming producer: ProducerEpoch?,
-        _ call: ServiceCall<TransactionAnswer>
+        _ call: ServiceCall<TransactionResponse>
     ) {
         withSpareID(for: id, call) { [self] spare in
             perform(
@@ -128,7 +130,7 @@ package final class TransactionService: Sendable {
     /// Commits or aborts, and responds with the producer's next epoch.
     package func end(
         _ id: String, commits: Bool, by producer: ProducerEpoch,
-        _ call: ServiceCall<TransactionAnswer>
+        _ call: ServiceCall<TransactionResponse>
     ) {
         guard producer.isExhausted else {
             return perform(.end(commits: commits, by: producer, spareID: nil), for: id, call)
@@ -139,7 +141,7 @@ package final class TransactionService: Sendable {
     }
 
     private func withSpareID(
-        for id: String, _ call: ServiceCall<TransactionAnswer>, _ next: @escaping (Int64) -> Void
+        for id: String, _ call: ServiceCall<TransactionResponse>, _ next: @escaping (Int64) -> Void
     ) {
         if let denial = denial(.write(id: id), of: call.caller) { return call.fail(denial) }
         let spare: ServiceCall<Int64> = call.step { next($0) }
@@ -172,7 +174,7 @@ package final class TransactionService: Sendable {
     /// Commits offsets in a transaction; fails with `NOT_COORDINATOR` unless this broker coordinates their group.
     package func commit(
         _ request: OffsetCommitRequest, by producer: ProducerEpoch, of id: String, adds: Bool,
-        _ call: ServiceCall<GroupAnswer>
+        _ call: ServiceCall<GroupResponse>
     ) {
         if let denial = denial(.commitOffsets(id: id, group: request.group), of: call.caller) {
             return call.fail(denial)
@@ -182,12 +184,13 @@ package final class TransactionService: Sendable {
         groups.serve(request.group, call) { [self] groups throws(Failure) in
             try checkGroupName(request.group)
             let log = groups.log
-            groups.admission.admit(entry) { answered in
+            groups.admission.admit(entry) { completion in
                 self.enlist(
-                    entry, adds: adds, ServiceCall(node: self, on: log.replica.eventLoop, answered))
+                    entry, adds: adds,
+                    ServiceCall(node: self, on: log.replica.eventLoop, completion))
             } then: { result in
                 do throws(Failure) {
-                    let number = try result.mapError(\.ofOtherCoordinator).get()
+                    let number = try result.mapError(\.forGroupClient).get()
                     guard !log.hasEnded else {
                         throw Failure(
                             .notCoordinator, "the group's coordinator has changed; retry")
@@ -206,7 +209,7 @@ package final class TransactionService: Sendable {
 
 extension Failure {
     /// Translates a transaction coordinator's error for a client that called a group coordinator.
-    fileprivate var ofOtherCoordinator: Failure {
+    fileprivate var forGroupClient: Failure {
         guard isRetriable || code == nil else { return self }
         return Failure(
             .coordinatorLoadInProgress, "the transaction cannot be verified now: \(message)")

@@ -8,12 +8,12 @@ public struct ClusterChangeDescription: Sendable, Hashable {
     public var timestamp: Int64
     /// `controller`, `broker`, `disk`, `topic`, `partition`, `config`, `access` or `feature`.
     public var kind: String
-    public var sentence: String
+    public var message: String
     /// The topic and the node concerned, if any.
     public var topic: String?
     public var node: Int32?
     /// Whether the change is a failure or a loss.
-    public var isTrouble: Bool
+    public var isProblem: Bool
 }
 
 extension Admin {
@@ -27,16 +27,16 @@ extension Admin {
         var request = WireDescribeChangesRequest()
         while changes.count < count {
             request.maxChanges = Int32(clamping: count - changes.count)
-            let answer: WireDescribeChangesResponse = try await core.callAny(
+            let response: WireDescribeChangesResponse = try await core.callAny(
                 Self.service + "DescribeChanges", request, attemptTimeout: .seconds(10))
-            changes += answer.changes.map { change in
+            changes += response.changes.map { change in
                 ClusterChangeDescription(
                     offset: change.offset, timestamp: change.timestamp, kind: change.kind,
-                    sentence: change.sentence, topic: change.topic.isEmpty ? nil : change.topic,
-                    node: change.hasNode ? change.node : nil, isTrouble: change.isTrouble)
+                    message: change.message, topic: change.topic.isEmpty ? nil : change.topic,
+                    node: change.hasNode ? change.node : nil, isProblem: change.isProblem)
             }
-            guard answer.hasNextBeforeOffset else { break }
-            request.beforeOffset = answer.nextBeforeOffset
+            guard response.hasNextBeforeOffset else { break }
+            request.beforeOffset = response.nextBeforeOffset
         }
         return changes
     }

@@ -1,5 +1,4 @@
 import AdminProtos
-import Essentials
 
 /// Dynamic configs and feature levels.
 extension Admin {
@@ -14,9 +13,9 @@ extension Admin {
         var request = WireDescribeConfigsRequest()
         (request.resourceType, request.resourceName) = resource.wire
         request.names = names
-        let answer: WireDescribeConfigsResponse = try await core.callAny(
+        let response: WireDescribeConfigsResponse = try await core.callAny(
             Self.service + "DescribeConfigs", request)
-        return answer.entries.map(ConfigEntry.init).sorted { $0.name < $1.name }
+        return response.entries.map(ConfigEntry.init).sorted { $0.name < $1.name }
     }
 
     /// Alters the given configs atomically, without a restart, and leaves all others unchanged.
@@ -43,9 +42,9 @@ extension Admin {
     ///
     /// - Throws: `CLUSTER_AUTHORIZATION_FAILED`, or a common error (see `Admin`).
     public func describeFeatures() async throws(MillraceError) -> [FeatureDescription] {
-        let answer: WireDescribeFeaturesResponse = try await core.callAny(
+        let response: WireDescribeFeaturesResponse = try await core.callAny(
             Self.service + "DescribeFeatures", WireDescribeFeaturesRequest())
-        return answer.features.map(FeatureDescription.init).sorted { $0.name < $1.name }
+        return response.features.map(FeatureDescription.init).sorted { $0.name < $1.name }
     }
 
     /// Finalizes a feature level, after which nodes that do not support it cannot join the cluster.
@@ -63,9 +62,9 @@ extension Admin {
         var request = WireUpdateFeaturesRequest()
         request.updates = [update]
         request.validateOnly = validateOnly
-        let answer: WireUpdateFeaturesResponse = try await core.callAny(
+        let response: WireUpdateFeaturesResponse = try await core.callAny(
             Self.service + "UpdateFeatures", request)
-        return answer.features.map(FeatureDescription.init).sorted { $0.name < $1.name }
+        return response.features.map(FeatureDescription.init).sorted { $0.name < $1.name }
     }
 }
 

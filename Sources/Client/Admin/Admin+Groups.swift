@@ -6,17 +6,18 @@ import RPC
 extension Admin {
     private static let groups = MethodPath.groups
     /// Longer than the default, because the broker queries other brokers before it responds.
-    private static let groupAttempt = Duration.seconds(5)
+    private static let groupAttemptTimeout = Duration.seconds(5)
 
     /// Lists the consumer groups of all reachable coordinators.
     ///
     /// - Throws: `NETWORK_EXCEPTION`, or another common error (see `Admin`).
     public func listGroups() async throws(MillraceError) -> GroupList {
-        let answer: WireListGroupsResponse = try await core.callAny(
-            Self.groups + "ListGroups", WireListGroupsRequest(), attemptTimeout: Self.groupAttempt)
+        let response: WireListGroupsResponse = try await core.callAny(
+            Self.groups + "ListGroups", WireListGroupsRequest(),
+            attemptTimeout: Self.groupAttemptTimeout)
         return GroupList(
-            groups: answer.groups.map(GroupSummary.init).sorted { $0.name < $1.name },
-            missingPartitions: answer.missingPartitions)
+            groups: response.groups.map(GroupSummary.init).sorted { $0.name < $1.name },
+            missingPartitions: response.missingPartitions)
     }
 
     /// Returns a group's members, offsets and lag.
@@ -26,24 +27,24 @@ extension Admin {
         var request = WireDescribeGroupRequest()
         request.group = name
         request.withLag = true
-        let answer: WireDescribeGroupResponse = try await core.callAny(
-            Self.groups + "DescribeGroup", request, attemptTimeout: Self.groupAttempt)
-        return GroupDescription(answer)
+        let response: WireDescribeGroupResponse = try await core.callAny(
+            Self.groups + "DescribeGroup", request, attemptTimeout: Self.groupAttemptTimeout)
+        return GroupDescription(response)
     }
 
     /// Sets the committed offsets of an empty group, creating the group if necessary.
     ///
     /// - Returns: The errors of the partitions that failed. All other offsets were set.
     /// - Throws: `UNKNOWN_MEMBER_ID` if the group has members, or a common error (see `Admin`).
-    public func setOffsets(
+    public func alterOffsets(
         _ offsets: [GroupOffset], of group: String
     ) async throws(MillraceError) -> [TopicPartition: MillraceError] {
         var request = WireCommitOffsetsRequest()
         request.group = group
         request.offsets = offsets.map(WireOffsetCommit.init)
-        let answer: WireCommitOffsetsResponse = try await core.callAny(
-            Self.groups + "CommitOffsets", request, attemptTimeout: Self.groupAttempt)
-        return answer.results.errors
+        let response: WireCommitOffsetsResponse = try await core.callAny(
+            Self.groups + "CommitOffsets", request, attemptTimeout: Self.groupAttemptTimeout)
+        return response.results.errors
     }
 
     /// Deletes a group's committed offsets for partitions of topics that no member subscribes to.
@@ -56,9 +57,9 @@ extension Admin {
         var request = WireDeleteOffsetsRequest()
         request.group = group
         request.partitions = partitions.byTopic
-        let answer: WireDeleteOffsetsResponse = try await core.callAny(
-            Self.groups + "DeleteOffsets", request, attemptTimeout: Self.groupAttempt)
-        return answer.results.errors
+        let response: WireDeleteOffsetsResponse = try await core.callAny(
+            Self.groups + "DeleteOffsets", request, attemptTimeout: Self.groupAttemptTimeout)
+        return response.results.errors
     }
 
     /// Deletes an empty group and its offsets.
@@ -68,7 +69,7 @@ extension Admin {
         var request = WireDeleteGroupRequest()
         request.group = name
         let _: WireDeleteGroupResponse = try await core.callAny(
-            Self.groups + "DeleteGroup", request, attemptTimeout: Self.groupAttempt
+            Self.groups + "DeleteGroup", request, attemptTimeout: Self.groupAttemptTimeout
         ) { error in
             // An earlier attempt, whose response was lost, deleted the group.
             error.code == .groupIDNotFound ? .init() : nil

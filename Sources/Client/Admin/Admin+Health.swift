@@ -3,8 +3,8 @@ package import Essentials
 
 extension Admin {
     /// Queries all nodes through one broker, because a client outside the cluster's network may not reach them.
-    package func problemsOfNodes(
-        reachedBy broker: BrokerAddress
+    package func describeNodeProblems(
+        via broker: BrokerAddress
     ) async throws(MillraceError) -> [Int32: [HealthFinding]] {
         let response: WireDescribeHealthResponse = try await core.callAddress(
             broker, Self.service + "DescribeHealth", WireDescribeHealthRequest(),

@@ -1,5 +1,4 @@
 import AdminProtos
-import Essentials
 
 /// The load of a cluster, as recently reported by its brokers to the active controller.
 public struct ClusterLoadDescription: Sendable, Hashable {
@@ -7,13 +6,13 @@ public struct ClusterLoadDescription: Sendable, Hashable {
     /// Sorted by load, busiest first.
     public var partitions: [PartitionLoadDescription]
     /// A human-readable description of what the balancer is doing, or why it is idle.
-    public var balancing: String
+    public var balancerStatus: String
 }
 
 /// The load and disk usage of a broker.
 public struct BrokerLoadDescription: Sendable, Hashable {
     /// The values from a broker's last load report.
-    public struct Measured: Sendable, Hashable {
+    public struct Metrics: Sendable, Hashable {
         /// The disk space that the broker's replicas use.
         public var bytes: Int64
         /// Record bytes per second produced to the partitions that the broker leads.
@@ -34,7 +33,7 @@ public struct BrokerLoadDescription: Sendable, Hashable {
     public var leaders: Int
     public var replicas: Int
     /// `nil` if the broker has not yet reported to the active controller.
-    public var measured: Measured?
+    public var metrics: Metrics?
 }
 
 /// The client traffic and disk usage of a partition.
@@ -63,30 +62,30 @@ extension Admin {
         var request = WireDescribeLoadRequest()
         request.partitions = partitions
         request.topics = topics
-        let answer: WireDescribeLoadResponse = try await core.callAny(
+        let response: WireDescribeLoadResponse = try await core.callAny(
             Self.service + "DescribeLoad", request)
         return ClusterLoadDescription(
-            brokers: answer.brokers.map { broker in
+            brokers: response.brokers.map { broker in
                 BrokerLoadDescription(
                     id: broker.id, rack: broker.rack.isEmpty ? nil : broker.rack,
                     leaders: Int(broker.leaders), replicas: Int(broker.replicas),
-                    measured: broker.hasHeardMs ? BrokerLoadDescription.Measured(broker) : nil)
+                    metrics: broker.hasReportAgeMs ? BrokerLoadDescription.Metrics(broker) : nil)
             },
-            partitions: answer.partitions.map { partition in
+            partitions: response.partitions.map { partition in
                 PartitionLoadDescription(
                     topic: partition.topic, partition: partition.partition,
                     leader: partition.hasLeader ? partition.leader : nil, bytes: partition.bytes,
                     bytesIn: partition.bytesIn, bytesOut: partition.bytesOut,
                     requests: partition.requests)
-            }, balancing: answer.balancing)
+            }, balancerStatus: response.balancerStatus)
     }
 }
 
-extension BrokerLoadDescription.Measured {
+extension BrokerLoadDescription.Metrics {
     fileprivate init(_ broker: WireBrokerLoad) {
         self.init(
             bytes: broker.bytes, bytesIn: broker.bytesIn, bytesOut: broker.bytesOut,
             requests: broker.requests, diskTotalBytes: broker.diskTotalBytes,
-            diskFreeBytes: broker.diskFreeBytes, age: .milliseconds(broker.heardMs))
+            diskFreeBytes: broker.diskFreeBytes, age: .milliseconds(broker.reportAgeMs))
     }
 }

@@ -1,5 +1,4 @@
 import AdminProtos
-import Essentials
 
 /// The target replicas of a partition.
 public struct PartitionReassignment: Sendable, Hashable {
@@ -16,13 +15,13 @@ public struct PartitionReassignment: Sendable, Hashable {
 }
 
 /// The error for one partition of a request.
-public struct PartitionRefusal: Sendable, Hashable {
+public struct PartitionError: Sendable, Hashable {
     public var partition: TopicPartition
     public var error: MillraceError
 }
 
 /// The kind of leader election (KIP-460).
-public enum LeaderElection: Sendable, Hashable {
+public enum ElectionType: Sendable, Hashable {
     /// Elects the first replica of the assignment, if it is in sync.
     case preferred
     /// Elects the replica with the most complete log if none is known to have all committed records, which may lose
@@ -35,12 +34,12 @@ public struct ElectedLeader: Sendable, Hashable {
     public var partition: TopicPartition
     public var leader: Int32
     /// After an unclean election, the offset from which committed records are lost; `nil` if unknown.
-    public var lostFrom: Int64?
+    public var firstLostOffset: Int64?
 }
 
 /// Partition reassignment and leader election.
 extension Admin {
-    private static let partitionsPerCall = 1_000
+    private static let maxPartitionsPerRequest = 1_000
 
     /// Starts reassigning partitions to other brokers, online.
     ///
@@ -51,7 +50,7 @@ extension Admin {
     /// - Throws: `INVALID_REQUEST`, `CLUSTER_AUTHORIZATION_FAILED`, or a common error (see `Admin`).
     public func reassignPartitions(
         _ reassignments: [PartitionReassignment], pin: Bool = true, validateOnly: Bool = false
-    ) async throws(MillraceError) -> [PartitionRefusal] {
+    ) async throws(MillraceError) -> [PartitionError] {
         try await reassign(reassignments, pinning: pin ? .pin : .keep, validateOnly: validateOnly)
     }
 
@@ -61,24 +60,25 @@ extension Admin {
     /// as a cancellation.
     /// - Returns: The partitions that failed.
     /// - Throws: `INVALID_REQUEST`, `CLUSTER_AUTHORIZATION_FAILED`, or a common error (see `Admin`).
-    public func releasePartitions(
+    public func unpinPartitions(
         _ partitions: [TopicPartition]
-    ) async throws(MillraceError) -> [PartitionRefusal] {
+    ) async throws(MillraceError) -> [PartitionError] {
         try await reassign(
             partitions.map {
                 PartitionReassignment(topic: $0.topic, partition: $0.partition, replicas: [])
-            }, pinning: .release, validateOnly: false)
+            }, pinning: .unpin, validateOnly: false)
     }
 
     private func reassign(
         _ reassignments: [PartitionReassignment],
         pinning: WireAlterPartitionReassignmentsRequest.Pinning, validateOnly: Bool
-    ) async throws(MillraceError) -> [PartitionRefusal] {
-        var refusals: [PartitionRefusal] = []
-        for start in stride(from: 0, to: reassignments.count, by: Self.partitionsPerCall) {
+    ) async throws(MillraceError) -> [PartitionError] {
+        var errors: [PartitionError] = []
+        for start in stride(from: 0, to: reassignments.count, by: Self.maxPartitionsPerRequest) {
             var request = WireAlterPartitionReassignmentsRequest()
             request.validateOnly = validateOnly
-            request.reassignments = reassignments[start...].prefix(Self.partitionsPerCall).map {
+            request.reassignments = reassignments[start...].prefix(Self.maxPartitionsPerRequest).map
+            {
                 var wire = WireAlterPartitionReassignmentsRequest.Reassignment()
                 wire.topic = $0.topic
                 wire.partition = $0.partition
@@ -86,17 +86,17 @@ extension Admin {
                 wire.pinning = pinning
                 return wire
             }
-            let answer: WireAlterPartitionReassignmentsResponse = try await core.callAny(
+            let response: WireAlterPartitionReassignmentsResponse = try await core.callAny(
                 Self.service + "AlterPartitionReassignments", request)
-            for result in answer.results where !result.error.isEmpty {
-                refusals.append(
-                    PartitionRefusal(
+            for result in response.results where !result.error.isEmpty {
+                errors.append(
+                    PartitionError(
                         partition: TopicPartition(topic: result.topic, partition: result.partition),
                         error: MillraceError(
                             code: .init(rawValue: result.error), message: result.errorMessage)))
             }
         }
-        return refusals
+        return errors
     }
 
     /// Cancels reassignments in progress and restores the original replicas.
@@ -105,7 +105,7 @@ extension Admin {
     /// - Throws: `INVALID_REQUEST`, `CLUSTER_AUTHORIZATION_FAILED`, or a common error (see `Admin`).
     public func cancelReassignments(
         of partitions: [TopicPartition]
-    ) async throws(MillraceError) -> [PartitionRefusal] {
+    ) async throws(MillraceError) -> [PartitionError] {
         try await reassignPartitions(
             partitions.map {
                 PartitionReassignment(topic: $0.topic, partition: $0.partition, replicas: [])
@@ -118,8 +118,8 @@ extension Admin {
     /// - Returns: The new leaders, and the partitions for which no election took place.
     /// - Throws: `INVALID_REQUEST` for an unclean election without partitions, or a common error (see `Admin`).
     public func electLeaders(
-        _ election: LeaderElection, of partitions: [TopicPartition] = []
-    ) async throws(MillraceError) -> (elected: [ElectedLeader], refused: [PartitionRefusal]) {
+        _ election: ElectionType, of partitions: [TopicPartition] = []
+    ) async throws(MillraceError) -> (elected: [ElectedLeader], refused: [PartitionError]) {
         var request = WireElectLeadersRequest()
         for (topic, names) in Dictionary(grouping: partitions, by: \.topic)
             .sorted(by: { $0.key < $1.key })
@@ -133,11 +133,11 @@ extension Admin {
             request.electionType = .unclean
             request.logEnds = try await logEnds(of: Set(partitions))
         }
-        let answer: WireElectLeadersResponse = try await core.callAny(
+        let response: WireElectLeadersResponse = try await core.callAny(
             Self.service + "ElectLeaders", request)
         var elected: [ElectedLeader] = []
-        var refused: [PartitionRefusal] = []
-        for result in answer.results {
+        var refused: [PartitionError] = []
+        for result in response.results {
             let name = TopicPartition(topic: result.topic, partition: result.partition)
             if result.error.isEmpty {
                 // The log end offset cannot have changed since the query, because the partition had no leader.
@@ -147,10 +147,10 @@ extension Admin {
                 }
                 elected.append(
                     ElectedLeader(
-                        partition: name, leader: result.leader, lostFrom: end?.logEndOffset))
+                        partition: name, leader: result.leader, firstLostOffset: end?.logEndOffset))
             } else {
                 refused.append(
-                    PartitionRefusal(
+                    PartitionError(
                         partition: name,
                         error: MillraceError(
                             code: .init(rawValue: result.error), message: result.errorMessage)))
@@ -168,10 +168,10 @@ extension Admin {
         var ends: [WireElectLeadersRequest.LogEnd] = []
         for broker in try await describeCluster().nodes
         where broker.role == .broker && broker.isFenced != true {
-            let answer: WireDescribeLogDirsResponse = try await core.callAddress(
+            let response: WireDescribeLogDirsResponse = try await core.callAddress(
                 BrokerAddress(host: broker.host, port: broker.port),
                 Self.service + "DescribeLogDirs", request)
-            for replica in answer.logDirs.flatMap(\.replicas)
+            for replica in response.logDirs.flatMap(\.replicas)
             where !replica.isFuture
                 && partitions.contains(
                     TopicPartition(topic: replica.topic, partition: replica.partition))
@@ -179,7 +179,7 @@ extension Admin {
                 var end = WireElectLeadersRequest.LogEnd()
                 end.topic = replica.topic
                 end.partition = replica.partition
-                end.brokerID = answer.brokerID
+                end.brokerID = response.brokerID
                 end.lastLeaderEpoch = replica.lastLeaderEpoch
                 end.logEndOffset = replica.logEndOffset
                 ends.append(end)

@@ -23,11 +23,11 @@ public struct QueueSettings: Sendable, Hashable {
 
 /// The state of a share group: its locks and its unfinished records.
 public struct QueueDescription: Sendable, Hashable {
-    public struct Held: Sendable, Hashable {
+    public struct AcquiredRange: Sendable, Hashable {
         public var offsets: Range<Int64>
         public var worker: String
         /// Milliseconds since the Unix epoch.
-        public var since: Int64
+        public var acquiredAt: Int64
         public var deliveryCount: Int32
     }
 
@@ -41,12 +41,12 @@ public struct QueueDescription: Sendable, Hashable {
         public var unfinished: Int32
         public var delayed: Int32
         /// The number of unfinished records that are waiting for an earlier record with the same key.
-        public var behindKey: Int32
+        public var blockedByKey: Int32
         /// The number of records that were rejected or reached the delivery limit.
-        public var givenUp: Int64
+        public var discarded: Int64
         /// The number of records that were deleted from the topic before they were finished.
-        public var missed: Int64
-        public var held: [Held]
+        public var expired: Int64
+        public var acquired: [AcquiredRange]
     }
 
     /// A partition in which the group cannot make progress.
@@ -72,9 +72,9 @@ extension Admin {
     ///
     /// - Throws: `COORDINATOR_NOT_AVAILABLE`, or a common error (see `Admin`).
     public func listQueues() async throws(MillraceError) -> [QueueDescription] {
-        let answer: WireListQueuesResponse = try await core.callQueues(
+        let response: WireListQueuesResponse = try await core.callQueues(
             "List", WireListQueuesRequest(), timeout: .seconds(5))
-        return answer.groups.map(QueueDescription.init)
+        return response.groups.map(QueueDescription.init)
     }
 
     /// Returns a share group's settings, workers and partitions.
@@ -121,27 +121,30 @@ extension Admin {
             throw .invalidArgument("group '\(group)' has no dead-letter topic")
         }
         var configuration = ConsumerConfiguration()
-        (configuration.stopsAtEnd, configuration.reset, configuration.autoCommitInterval) = (
+        (
+            configuration.stopsAtEnd, configuration.autoOffsetReset,
+            configuration.autoCommitInterval
+        ) = (
             true, .earliest, nil
         )
-        let letters = try Consumer(
+        let deadLetters = try Consumer(
             client: client, group: group + ".redeliver", topics: [topic],
             configuration: configuration)
         var total = (count: 0, gone: 0)
         do throws(MillraceError) {
-            for try await batch in letters {
+            for try await batch in deadLetters {
                 let origins = try batch.all().compactMap { $0.origin(in: group) }
                 for (partition, offsets) in Dictionary(grouping: origins, by: \.partition) {
                     let count = try await redeliver(offsets.map(\.offset), of: partition, in: group)
                     total = (total.count + count, total.gone + offsets.count - count)
                 }
-                try await letters.commit()
+                try await deadLetters.commit()
             }
         } catch {
-            await letters.close()
+            await deadLetters.close()
             throw error
         }
-        await letters.close()
+        await deadLetters.close()
         return total
     }
 
@@ -164,34 +167,34 @@ extension Admin {
             guard error.code == .unknownTopicOrPartition else { throw error }
             return 0
         }
-        let left = offsets.filter { $0 >= start }
-        for first in stride(from: 0, to: left.count, by: 1_000) {
+        let retained = offsets.filter { $0 >= start }
+        for first in stride(from: 0, to: retained.count, by: 1_000) {
             let _: WireRedeliverResponse = try await core.callQueues(
                 "Redeliver",
                 WireRedeliverRequest.with {
                     ($0.group, $0.topic, $0.partition) = (
                         group, partition.topic, partition.partition
                     )
-                    $0.offsets = Array(left[first...].prefix(1_000))
+                    $0.offsets = Array(retained[first...].prefix(1_000))
                 })
         }
-        return left.count
+        return retained.count
     }
 }
 
 extension ConsumedRecord {
     /// Returns the position of the original record, if this is a dead letter of `group`.
     fileprivate func origin(in group: String) -> (partition: TopicPartition, offset: Int64)? {
-        func fact(_ name: String) -> String {
+        func header(_ name: String) -> String {
             headers.last { $0.name == "dead-letter-" + name }?.value.map { String(buffer: $0) }
                 ?? ""
         }
-        guard fact("group") == group, let number = Int32(fact("partition")),
-            let offset = Int64(fact("offset"))
+        guard header("group") == group, let number = Int32(header("partition")),
+            let offset = Int64(header("offset"))
         else {
             return nil
         }
-        return (TopicPartition(topic: fact("topic"), partition: number), offset)
+        return (TopicPartition(topic: header("topic"), partition: number), offset)
     }
 }
 
@@ -226,12 +229,13 @@ extension QueueDescription {
                     name: TopicPartition(topic: wire.topic, partition: wire.partition),
                     startOffset: wire.startOffset,
                     nextOffset: wire.nextOffset, unfinished: wire.unfinished, delayed: wire.delayed,
-                    behindKey: wire.behindKey, givenUp: wire.givenUp, missed: wire.missed,
-                    held: wire.held.map {
-                        Held(
+                    blockedByKey: wire.blockedByKey, discarded: wire.discarded,
+                    expired: wire.expired,
+                    acquired: wire.acquired.map {
+                        AcquiredRange(
                             offsets: $0.offset..<max($0.offset, $0.offset &+ Int64($0.count)),
                             worker: $0.worker,
-                            since: $0.since, deliveryCount: $0.deliveryCount)
+                            acquiredAt: $0.acquiredAt, deliveryCount: $0.deliveryCount)
                     })
             },
             blocked: wire.blocked.map {

@@ -1,5 +1,4 @@
 import AdminProtos
-import Essentials
 import RPC
 
 /// Administration of the metadata quorum and inspection of the metadata log.
@@ -13,10 +12,10 @@ extension Admin {
     public func describeQuorum(
         timeout: Duration? = nil
     ) async throws(MillraceError) -> QuorumDescription {
-        let answer: WireDescribeQuorumResponse = try await core.callAny(
+        let response: WireDescribeQuorumResponse = try await core.callAny(
             Self.quorum + "DescribeQuorum", WireDescribeQuorumRequest(), timeout: timeout,
-            attemptTimeout: Self.attempt(within: timeout))
-        return QuorumDescription(answer)
+            attemptTimeout: Self.attemptTimeout(within: timeout))
+        return QuorumDescription(response)
     }
 
     // MARK: Voters
@@ -47,9 +46,9 @@ extension Admin {
         request.port = Int32(clamping: address.port)
         request.force = force
         if validateOnly { return try await validate(.add(request), timeout: timeout) }
-        let answer: WireAddVoterResponse = try await core.callAny(
+        let response: WireAddVoterResponse = try await core.callAny(
             Self.quorum + "AddVoter", request, timeout: timeout, attemptTimeout: .seconds(10))
-        return answer.voters.map(QuorumReplicaDescription.init)
+        return response.voters.map(QuorumReplicaDescription.init)
     }
 
     /// Demotes a voter to an observer, whether or not it is running.
@@ -70,18 +69,18 @@ extension Admin {
         request.directoryID = directoryID ?? ""
         request.force = force
         if validateOnly { return try await validate(.remove(request), timeout: timeout) }
-        let answer: WireRemoveVoterResponse = try await core.callAny(
+        let response: WireRemoveVoterResponse = try await core.callAny(
             Self.quorum + "RemoveVoter", request, timeout: timeout, attemptTimeout: .seconds(10)
         ) { error in
             // An earlier attempt, whose response was lost, may have removed the voter.
             guard error.code == .voterNotFound, let voters = try? await self.wireVoters(),
                 !voters.contains(where: { $0.id == id })
             else { return nil }
-            var answer = WireRemoveVoterResponse()
-            answer.voters = voters
-            return answer
+            var response = WireRemoveVoterResponse()
+            response.voters = voters
+            return response
         }
-        return answer.voters.map(QuorumReplicaDescription.init)
+        return response.voters.map(QuorumReplicaDescription.init)
     }
 
     private func validate(
@@ -89,16 +88,16 @@ extension Admin {
     ) async throws(MillraceError) -> [QuorumReplicaDescription] {
         var request = WireValidateVoterChangeRequest()
         request.change = change
-        let answer: WireValidateVoterChangeResponse = try await core.callAny(
+        let response: WireValidateVoterChangeResponse = try await core.callAny(
             Self.quorum + "ValidateVoterChange", request, timeout: timeout,
             attemptTimeout: .seconds(10))
-        return answer.voters.map(QuorumReplicaDescription.init)
+        return response.voters.map(QuorumReplicaDescription.init)
     }
 
     private func wireVoters() async throws(MillraceError) -> [WireQuorumReplica] {
-        let answer: WireDescribeQuorumResponse = try await core.callAny(
+        let response: WireDescribeQuorumResponse = try await core.callAny(
             Self.quorum + "DescribeQuorum", WireDescribeQuorumRequest())
-        return answer.voters
+        return response.voters
     }
 
     /// Transfers the quorum leadership to another voter without waiting for an election timeout.
@@ -115,10 +114,10 @@ extension Admin {
         var successor = target
         if successor == nil { successor = try await describeQuorum(timeout: timeout).successor }
         if let successor { request.to = successor }
-        let answer: WireTransferLeadershipResponse = try await core.callAny(
+        let response: WireTransferLeadershipResponse = try await core.callAny(
             Self.quorum + "TransferLeadership", request, timeout: timeout,
-            isRepeatable: successor != nil, attemptTimeout: .seconds(10))
-        return QuorumLeader(id: answer.leaderID, epoch: answer.leaderEpoch)
+            isIdempotent: successor != nil, attemptTimeout: .seconds(10))
+        return QuorumLeader(id: response.leaderID, epoch: response.leaderEpoch)
     }
 
     // MARK: Metadata
@@ -132,12 +131,12 @@ extension Admin {
     ) async throws(MillraceError) -> MetadataEntry {
         var request = WireShowMetadataRequest()
         request.path = path
-        let answer: WireShowMetadataResponse = try await core.callAny(
+        let response: WireShowMetadataResponse = try await core.callAny(
             Self.quorum + "ShowMetadata", request)
         return MetadataEntry(
-            path: answer.path.isEmpty ? path : answer.path,
-            content: answer.hasValue ? .value(answer.value) : .directory(answer.entries),
-            offset: answer.offset)
+            path: response.path.isEmpty ? path : response.path,
+            content: response.hasValue ? .value(response.value) : .directory(response.entries),
+            offset: response.offset)
     }
 
     /// Returns decoded committed records of the metadata log.
@@ -153,15 +152,15 @@ extension Admin {
         var request = WireDumpMetadataRequest()
         if let offset { request.fromOffset = offset }
         request.maxRecords = Int32(clamping: maxRecords)
-        let answer: WireDumpMetadataResponse = try await core.callAny(
+        let response: WireDumpMetadataResponse = try await core.callAny(
             Self.quorum + "DumpMetadata", request)
         return MetadataDump(
-            records: answer.records.map { record in
+            records: response.records.map { record in
                 MetadataDump.Record(
                     offset: record.offset, epoch: record.epoch, timestamp: record.timestamp,
                     type: record.type, value: record.value)
-            }, nextOffset: answer.nextOffset, highWatermark: answer.highWatermark,
-            logStartOffset: answer.logStartOffset)
+            }, nextOffset: response.nextOffset, highWatermark: response.highWatermark,
+            logStartOffset: response.logStartOffset)
     }
 }
 
@@ -178,15 +177,15 @@ extension QuorumDescription {
         return voters.filter { $0.id != leaderID && $0.lag != nil }.max { rank($0) < rank($1) }?.id
     }
 
-    init(_ answer: WireDescribeQuorumResponse) {
+    init(_ response: WireDescribeQuorumResponse) {
         self.init(
-            clusterID: answer.clusterID, leaderID: answer.hasLeaderID ? answer.leaderID : nil,
-            leaderEpoch: answer.leaderEpoch, highWatermark: answer.highWatermark,
-            logStartOffset: answer.hasLogStartOffset ? answer.logStartOffset : nil,
-            logEndOffset: answer.hasLogEndOffset ? answer.logEndOffset : nil,
-            snapshot: answer.hasSnapshot ? SnapshotDescription(answer.snapshot) : nil,
-            voters: answer.voters.map(QuorumReplicaDescription.init),
-            observers: answer.observers.map(QuorumReplicaDescription.init))
+            clusterID: response.clusterID, leaderID: response.hasLeaderID ? response.leaderID : nil,
+            leaderEpoch: response.leaderEpoch, highWatermark: response.highWatermark,
+            logStartOffset: response.hasLogStartOffset ? response.logStartOffset : nil,
+            logEndOffset: response.hasLogEndOffset ? response.logEndOffset : nil,
+            snapshot: response.hasSnapshot ? SnapshotDescription(response.snapshot) : nil,
+            voters: response.voters.map(QuorumReplicaDescription.init),
+            observers: response.observers.map(QuorumReplicaDescription.init))
     }
 }
 

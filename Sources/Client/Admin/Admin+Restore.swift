@@ -1,5 +1,4 @@
 import AdminProtos
-import Essentials
 
 /// A log that a broker quarantined because it is unreadable, or its topic is unknown but not known to be deleted.
 public struct StrayLogDescription: Sendable, Hashable {
@@ -20,9 +19,9 @@ public struct StrayLogDescription: Sendable, Hashable {
 }
 
 /// A topic whose logs exist on brokers, but which is wholly or partly missing from the metadata.
-public struct LostTopicDescription: Sendable, Hashable {
+public struct RecoverableTopic: Sendable, Hashable {
     /// One broker's log of a partition.
-    public struct Copy: Sendable, Hashable {
+    public struct ReplicaLog: Sendable, Hashable {
         public var partition: Int32
         public var broker: Int32
         public var lastLeaderEpoch: Int32
@@ -32,17 +31,17 @@ public struct LostTopicDescription: Sendable, Hashable {
     public var id: String
     public var name: String
     /// Sorted by partition and broker.
-    public var copies: [Copy]
+    public var logs: [ReplicaLog]
 }
 
 /// The logs that are quarantined, or unusable because they are newer than the metadata.
-public struct LostLogs: Sendable, Hashable {
+public struct RecoverableLogs: Sendable, Hashable {
     /// The topics that can be restored, sorted by name.
-    public var topics: [LostTopicDescription] = []
+    public var topics: [RecoverableTopic] = []
     /// All quarantined logs.
     public var strays: [StrayLogDescription] = []
     /// The registered brokers that did not respond, which may have additional or newer logs.
-    public var silentBrokers: [Int32] = []
+    public var unreachableBrokers: [Int32] = []
 }
 
 /// A partition of a restored topic.
@@ -59,28 +58,28 @@ extension Admin {
     /// Queries all brokers for logs that can be restored.
     ///
     /// - Throws: `CLUSTER_AUTHORIZATION_FAILED`, or a common error (see `Admin`).
-    public func lostLogs() async throws(MillraceError) -> LostLogs {
-        var found = LostLogs()
-        var copies = CopiesByTopic()
+    public func describeRecoverableLogs() async throws(MillraceError) -> RecoverableLogs {
+        var found = RecoverableLogs()
+        var logs = LogsByTopic()
         for broker in try await describeCluster().nodes where broker.role == .broker {
-            let answer: WireDescribeLogDirsResponse? = try? await core.callAddress(
+            let response: WireDescribeLogDirsResponse? = try? await core.callAddress(
                 BrokerAddress(host: broker.host, port: broker.port),
                 Self.service + "DescribeLogDirs", WireDescribeLogDirsRequest())
-            guard broker.isFenced != true, let answer else {
-                found.silentBrokers.append(broker.id)
+            guard broker.isFenced != true, let response else {
+                found.unreachableBrokers.append(broker.id)
                 continue
             }
-            found.strays += answer.strays
-            copies.add(answer)
+            found.strays += response.strays
+            logs.add(response)
         }
         var known: [String: TopicDescription] = [:]
         for topic in try await listTopics() { known[topic.id] = topic }
-        found.topics = copies.topics.filter { id, topic in
-            known[id].map { topic.isAheadOfMetadata || $0.hasNoCandidates } ?? topic.isSetAside
+        found.topics = logs.topics.filter { id, topic in
+            known[id].map { topic.isAheadOfMetadata || $0.hasNoCandidates } ?? topic.hasStrayLogs
         }.map { id, topic in
-            LostTopicDescription(
+            RecoverableTopic(
                 id: id, name: topic.name,
-                copies: topic.copies.values.sorted {
+                logs: topic.logs.values.sorted {
                     ($0.partition, $0.broker) < ($1.partition, $1.broker)
                 })
         }.sorted { ($0.name, $0.id) < ($1.name, $1.id) }
@@ -93,23 +92,23 @@ extension Admin {
     /// - Parameter name: A new name for the topic; `nil` keeps the original name.
     /// - Throws: `TOPIC_ALREADY_EXISTS` if the name is now taken, `INVALID_REQUEST`, or a common error (see `Admin`).
     public func restoreTopic(
-        _ topic: LostTopicDescription, as name: String? = nil, validateOnly: Bool = false
+        _ topic: RecoverableTopic, as name: String? = nil, validateOnly: Bool = false
     ) async throws(MillraceError) -> [RestoredPartition] {
         var request = WireRestoreTopicRequest()
         request.topicID = topic.id
         request.name = name ?? topic.name
         request.validateOnly = validateOnly
-        request.copies = topic.copies.map { copy in
-            var wire = WireRestoreTopicRequest.Copy()
+        request.logs = topic.logs.map { copy in
+            var wire = WireRestoreTopicRequest.ReplicaLog()
             wire.partition = copy.partition
             wire.brokerID = copy.broker
             wire.lastLeaderEpoch = copy.lastLeaderEpoch
             wire.logEndOffset = copy.logEndOffset
             return wire
         }
-        let answer: WireRestoreTopicResponse = try await core.callAny(
+        let response: WireRestoreTopicResponse = try await core.callAny(
             Self.service + "RestoreTopic", request)
-        return answer.partitions.map {
+        return response.partitions.map {
             RestoredPartition(
                 partition: $0.partition, leader: $0.leader, replicas: $0.replicas,
                 logEndOffset: $0.logEndOffset, isEmpty: $0.isEmpty)
@@ -146,47 +145,47 @@ extension Admin {
             var request = WireDeleteStrayLogsRequest()
             request.names = logs.filter { $0.broker == broker.id }.map(\.name)
             guard !request.names.isEmpty else { continue }
-            let answer: WireDeleteStrayLogsResponse = try await core.callAddress(
+            let response: WireDeleteStrayLogsResponse = try await core.callAddress(
                 BrokerAddress(host: broker.host, port: broker.port),
                 Self.service + "DeleteStrayLogs", request)
-            count += answer.names.count
+            count += response.names.count
         }
         return count
     }
 }
 
 /// The active and stray logs of all brokers, grouped by topic.
-private struct CopiesByTopic {
+private struct LogsByTopic {
     struct Topic {
         var name: String
-        var isSetAside = false
+        var hasStrayLogs = false
         var isAheadOfMetadata = false
         /// Keyed by partition and broker.
-        var copies: [[Int32]: LostTopicDescription.Copy] = [:]
+        var logs: [[Int32]: RecoverableTopic.ReplicaLog] = [:]
 
         /// Adds a log, keeping only the most complete one per partition and broker, as the broker will.
-        mutating func add(_ copy: LostTopicDescription.Copy) {
+        mutating func add(_ copy: RecoverableTopic.ReplicaLog) {
             let key = [copy.partition, copy.broker]
-            if let other = copies[key],
+            if let other = logs[key],
                 (other.lastLeaderEpoch, other.logEndOffset)
                     >= (copy.lastLeaderEpoch, copy.logEndOffset)
             {
                 return
             }
-            copies[key] = copy
+            logs[key] = copy
         }
     }
 
     /// Keyed by topic id.
     private(set) var topics: [String: Topic] = [:]
 
-    mutating func add(_ answer: WireDescribeLogDirsResponse) {
-        for directory in answer.logDirs {
+    mutating func add(_ response: WireDescribeLogDirsResponse) {
+        for directory in response.logDirs {
             for stray in directory.strays where !stray.topicID.isEmpty {
-                topics[stray.topicID, default: Topic(name: stray.topic)].isSetAside = true
+                topics[stray.topicID, default: Topic(name: stray.topic)].hasStrayLogs = true
                 topics[stray.topicID]?.add(
-                    LostTopicDescription.Copy(
-                        partition: stray.partition, broker: answer.brokerID,
+                    RecoverableTopic.ReplicaLog(
+                        partition: stray.partition, broker: response.brokerID,
                         lastLeaderEpoch: stray.lastLeaderEpoch, logEndOffset: stray.logEndOffset))
             }
             for replica in directory.replicas where !replica.topicID.isEmpty && !replica.isFuture {
@@ -194,8 +193,8 @@ private struct CopiesByTopic {
                 topic.name = replica.topic
                 if replica.isAheadOfMetadata { topic.isAheadOfMetadata = true }
                 topic.add(
-                    LostTopicDescription.Copy(
-                        partition: replica.partition, broker: answer.brokerID,
+                    RecoverableTopic.ReplicaLog(
+                        partition: replica.partition, broker: response.brokerID,
                         lastLeaderEpoch: replica.lastLeaderEpoch,
                         logEndOffset: replica.logEndOffset))
                 topics[replica.topicID] = topic

@@ -43,7 +43,7 @@ public struct SearchPage: Sendable {
     /// Sorted by offset.
     public var hits: [Hit]
     /// The query for the remaining records that existed at the first call; `nil` when the search is complete.
-    public var rest: RecordQuery?
+    public var nextQuery: RecordQuery?
     /// Approximately how many log bytes this call scanned, and how many remain.
     public var scannedBytes: Int64
     public var remainingBytes: Int64
@@ -58,13 +58,13 @@ extension Admin {
     public func search(
         _ query: RecordQuery, topic: String, partition: Int32
     ) async throws(MillraceError) -> SearchPage {
-        let answer: WireSearchResponse = try await core.callLeader(
+        let response: WireSearchResponse = try await core.callLeader(
             of: partition, in: topic, MethodPath.search
         ) { _ in WireSearchRequest(query, topic: topic, partition: partition) }
-        var rest = query
-        (rest.fromOffset, rest.toOffset) = (answer.nextOffset, answer.endOffset)
+        var nextQuery = query
+        (nextQuery.fromOffset, nextQuery.toOffset) = (response.nextOffset, response.endOffset)
         return SearchPage(
-            hits: answer.hits.map { hit in
+            hits: response.hits.map { hit in
                 let record = hit.record
                 return SearchPage.Hit(
                     record: ConsumedRecord(
@@ -74,8 +74,9 @@ extension Admin {
                         headers: record.headers.map {
                             RecordHeader(name: $0.name, value: $0.value.storedBytes)
                         }, leaderEpoch: -1), isTruncated: hit.truncated)
-            }, rest: answer.hasNextOffset ? rest : nil, scannedBytes: answer.scannedBytes,
-            remainingBytes: answer.remainingBytes)
+            }, nextQuery: response.hasNextOffset ? nextQuery : nil,
+            scannedBytes: response.scannedBytes,
+            remainingBytes: response.remainingBytes)
     }
 }
 

@@ -32,9 +32,9 @@ extension Admin {
         let request = WireListTransactionsRequest.with {
             ($0.transactionalID, $0.openOnly) = (id, openOnly)
         }
-        let answer: WireListTransactionsResponse = try await core.callTransactions(
+        let response: WireListTransactionsResponse = try await core.callTransactions(
             "List", request, timeout: timeout)
-        return answer.transactions.map { wire in
+        return response.transactions.map { wire in
             TransactionDescription(
                 transactionalID: wire.producer.transactionalID,
                 producerID: wire.producer.producerID,
@@ -60,12 +60,12 @@ extension Admin {
     public func openTransactions(
         in partition: TopicPartition
     ) async throws(MillraceError) -> [(producerID: Int64, start: Int64)] {
-        let answer: WireDescribeProducersResponse = try await core.callTransactions(
+        let response: WireDescribeProducersResponse = try await core.callTransactions(
             "DescribeProducers",
             WireDescribeProducersRequest.with {
                 ($0.topic, $0.partition, $0.openOnly) = (partition.topic, partition.partition, true)
             })
-        return answer.producers.map { ($0.producerID, $0.transactionStart) }.sorted {
+        return response.producers.map { ($0.producerID, $0.transactionStart) }.sorted {
             $0.start < $1.start
         }
     }

@@ -38,11 +38,11 @@ public final class Admin: Sendable {
         request.configs = topic.configs
         request.validateOnly = validateOnly
         request.requestID = UniqueID.random().description
-        let answer: WireCreateTopicResponse = try await core.callAny(
+        let response: WireCreateTopicResponse = try await core.callAny(
             Self.service + "CreateTopic", request, timeout: timeout)
         return CreatedTopic(
-            name: answer.name, id: answer.topicID, partitions: answer.partitions,
-            replicationFactor: answer.replicationFactor)
+            name: response.name, id: response.topicID, partitions: response.partitions,
+            replicationFactor: response.replicationFactor)
     }
 
     /// Increases a topic's partition count to `count`, online.
@@ -60,9 +60,9 @@ public final class Admin: Sendable {
         request.name = topic
         request.partitions = count
         request.validateOnly = validateOnly
-        let answer: WireCreatePartitionsResponse = try await core.callAny(
+        let response: WireCreatePartitionsResponse = try await core.callAny(
             Self.service + "CreatePartitions", request)
-        return answer.created
+        return response.created
     }
 
     /// Deletes the topic that currently has this name, with all its records.
@@ -81,8 +81,8 @@ public final class Admin: Sendable {
     ///
     /// - Throws: `NETWORK_EXCEPTION`, or another common error (see `Admin`).
     public func listTopics() async throws(MillraceError) -> [TopicDescription] {
-        let answer = try await metadata(of: [])
-        return answer.topics.filter(\.error.isEmpty).map(TopicDescription.init)
+        let response = try await metadata(of: [])
+        return response.topics.filter(\.error.isEmpty).map(TopicDescription.init)
             .sorted { $0.name < $1.name }
     }
 
@@ -91,8 +91,8 @@ public final class Admin: Sendable {
     /// - Throws: `UNKNOWN_TOPIC_OR_PARTITION`, or a common error (see `Admin`).
     public func describeTopic(_ name: String) async throws(MillraceError) -> TopicDescription {
         _ = try await core.topic(name)
-        let answer = try await metadata(of: [name])
-        guard let topic = answer.topics.first(where: { $0.name == name }), topic.error.isEmpty
+        let response = try await metadata(of: [name])
+        guard let topic = response.topics.first(where: { $0.name == name }), topic.error.isEmpty
         else {
             throw ClientCore.unknownTopic(name, ErrorCode.unknownTopicOrPartition.name)
         }
@@ -104,13 +104,13 @@ public final class Admin: Sendable {
         request.topics = topics
         // A broker that is partitioned from the controllers may have stale leaders.
         return try await core.callAny(
-            MethodPath.metadata, request, isGood: { $0.unconfirmedMs == 0 })
+            MethodPath.metadata, request, isFresh: { $0.stalenessMs == 0 })
     }
 
     // MARK: Cluster
 
     /// Returns the timeout for one node: at most half of the total, which leaves time to try another.
-    static func attempt(within timeout: Duration?) -> Duration {
+    static func attemptTimeout(within timeout: Duration?) -> Duration {
         min(.seconds(2), (timeout ?? .seconds(4)) / 2)
     }
 
@@ -121,13 +121,13 @@ public final class Admin: Sendable {
     public func describeCluster(
         timeout: Duration? = nil
     ) async throws(MillraceError) -> ClusterDescription {
-        let answer: WireDescribeClusterResponse = try await core.callAny(
+        let response: WireDescribeClusterResponse = try await core.callAny(
             Self.service + "DescribeCluster", WireDescribeClusterRequest(), timeout: timeout,
-            attemptTimeout: Self.attempt(within: timeout))
+            attemptTimeout: Self.attemptTimeout(within: timeout))
         return ClusterDescription(
-            clusterID: answer.clusterID,
-            activeController: answer.hasActiveController ? answer.activeController : nil,
-            nodes: answer.nodes.map(NodeDescription.init).sorted { $0.id < $1.id })
+            clusterID: response.clusterID,
+            activeController: response.hasActiveController ? response.activeController : nil,
+            nodes: response.nodes.map(NodeDescription.init).sorted { $0.id < $1.id })
     }
 
     /// Unregisters a decommissioned broker, which must be fenced and host no replicas.
@@ -153,8 +153,8 @@ public final class Admin: Sendable {
     ///   a common error (see `Admin`).
     public func offset(
         of position: StartPosition, topic: String, partition: Int32
-    ) async throws(MillraceError) -> FoundOffset {
-        let answer: WireListOffsetsResponse = try await core.callLeader(
+    ) async throws(MillraceError) -> ListOffsetsResult {
+        let response: WireListOffsetsResponse = try await core.callLeader(
             of: partition, in: topic, MethodPath.listOffsets
         ) { epoch in
             var request = WireListOffsetsRequest()
@@ -169,10 +169,10 @@ public final class Admin: Sendable {
             }
             return request
         }
-        return FoundOffset(
-            offset: answer.hasOffset ? answer.offset : nil,
-            timestamp: answer.hasTimestamp ? answer.timestamp : nil,
-            leaderEpoch: answer.hasLeaderEpoch ? answer.leaderEpoch : nil)
+        return ListOffsetsResult(
+            offset: response.hasOffset ? response.offset : nil,
+            timestamp: response.hasTimestamp ? response.timestamp : nil,
+            leaderEpoch: response.hasLeaderEpoch ? response.leaderEpoch : nil)
     }
 }
 
@@ -189,7 +189,7 @@ extension Admin {
     public func deleteRecords(
         of topic: String, partition: Int32, before offset: Int64?, timeout: Duration = .seconds(30)
     ) async throws(MillraceError) -> Int64 {
-        let answer: WireDeleteRecordsResponse = try await core.callLeader(
+        let response: WireDeleteRecordsResponse = try await core.callLeader(
             of: partition, in: topic, Self.service + "DeleteRecords", timeout: timeout
         ) { _ in
             var request = WireDeleteRecordsRequest()
@@ -199,7 +199,7 @@ extension Admin {
             request.timeoutMs = Int32(clamping: timeout.milliseconds)
             return request
         }
-        return answer.logStartOffset
+        return response.logStartOffset
     }
 
     /// Returns the disk usage of a topic's replicas on all reachable brokers.
@@ -225,9 +225,9 @@ extension Admin {
             $0.role == .broker && $0.isFenced != true
         }
         for broker in brokers {
-            let answer: WireDescribeLogDirsResponse
+            let response: WireDescribeLogDirsResponse
             do throws(MillraceError) {
-                answer = try await core.callAddress(
+                response = try await core.callAddress(
                     BrokerAddress(host: broker.host, port: broker.port),
                     Self.service + "DescribeLogDirs", request)
             } catch {
@@ -235,10 +235,10 @@ extension Admin {
                 guard error.isRetriable else { throw error }
                 continue
             }
-            for directory in answer.logDirs {
+            for directory in response.logDirs {
                 replicas += directory.replicas.map { replica in
                     ReplicaLogDescription(
-                        broker: answer.brokerID, directory: directory.path,
+                        broker: response.brokerID, directory: directory.path,
                         topic: replica.topic, partition: replica.partition, size: replica.size,
                         logStartOffset: replica.logStartOffset,
                         logEndOffset: replica.logEndOffset, segments: Int(replica.segments),
@@ -281,10 +281,10 @@ extension Admin {
         move.partition = partition
         move.logDir = directory
         request.moves = [move]
-        let answer: WireAlterReplicaLogDirsResponse = try await core.callAddress(
+        let response: WireAlterReplicaLogDirsResponse = try await core.callAddress(
             BrokerAddress(host: node.host, port: node.port),
             Self.service + "AlterReplicaLogDirs", request)
-        if let result = answer.results.first, !result.error.isEmpty {
+        if let result = response.results.first, !result.error.isEmpty {
             throw MillraceError(code: .init(rawValue: result.error), message: result.errorMessage)
         }
     }

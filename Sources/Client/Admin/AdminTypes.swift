@@ -130,7 +130,7 @@ public struct NodeDescription: Sendable, Hashable {
 }
 
 /// The result of `Admin.offset(of:topic:partition:)`.
-public struct FoundOffset: Sendable, Hashable {
+public struct ListOffsetsResult: Sendable, Hashable {
     /// `nil` if no record is at or after the requested timestamp.
     public var offset: Int64?
     public var timestamp: Int64?

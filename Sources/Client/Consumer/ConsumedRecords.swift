@@ -36,7 +36,7 @@ public struct ConsumedRecords: Sendable {
     /// There are no records between the last record and this offset.
     public var nextOffset: Int64 { next.rawValue }
     /// The partition's high watermark at the time of the fetch.
-    public var highWatermark: Int64 { committedEnd.rawValue }
+    public var highWatermark: Int64 { highWatermarkOffset.rawValue }
     /// The size of the batches as fetched.
     public var byteCount: Int { batches.readableBytes }
     /// The offsets that were skipped because they are out of range, in which case there are no records.
@@ -51,24 +51,24 @@ public struct ConsumedRecords: Sendable {
 
     private var start: Offset
     private var next: Offset
-    let committedEnd: Offset
+    let highWatermarkOffset: Offset
     private let epoch: LeaderEpoch
     private let batches: ByteBuffer
-    private let leftOut: AbortedRecords
+    private let aborted: AbortedRecords
 
     /// - Parameter epoch: The leader epoch of all of the batches.
     init(
         topic: String, partition: Int32, start: Offset, next: Offset, highWatermark: Offset,
-        epoch: LeaderEpoch, batches: ByteBuffer, leavingOut leftOut: AbortedRecords = .init()
+        epoch: LeaderEpoch, batches: ByteBuffer, leavingOut aborted: AbortedRecords = .init()
     ) {
         self.topic = topic
         self.partition = partition
         self.start = start
         self.next = next
-        self.committedEnd = highWatermark
+        self.highWatermarkOffset = highWatermark
         self.epoch = epoch
         self.batches = batches
-        self.leftOut = leftOut
+        self.aborted = aborted
     }
 
     /// Creates an empty value that reports a gap.
@@ -106,7 +106,7 @@ public struct ConsumedRecords: Sendable {
     ///
     /// - Throws: `CORRUPT_MESSAGE` if a record cannot be decoded, or the error that `body` throws.
     public func forEach(_ body: (ConsumedRecord) throws -> Void) throws {
-        var reader = RecordReader(batches, checksCRC: false, leavingOut: leftOut)
+        var reader = RecordReader(batches, checksCRC: false, leavingOut: aborted)
         while let record = try nextRecord(&reader) {
             try body(record)
         }
@@ -116,7 +116,7 @@ public struct ConsumedRecords: Sendable {
     ///
     /// - Throws: `CORRUPT_MESSAGE` if a record cannot be decoded.
     public func all() throws(MillraceError) -> [ConsumedRecord] {
-        var reader = RecordReader(batches, checksCRC: false, leavingOut: leftOut)
+        var reader = RecordReader(batches, checksCRC: false, leavingOut: aborted)
         var records: [ConsumedRecord] = []
         while let record = try nextRecord(&reader) { records.append(record) }
         return records

@@ -25,17 +25,17 @@ extension Consumer {
     }
 
     private func commitAndWait(_ offsets: [GroupOffset]?) async throws(MillraceError) {
-        guard let membership else { throw Self.noGroup }
+        guard let membership else { throw Self.notInGroup }
         let timeout = TimeAmount(core.configuration.requestTimeout)
         let result = await OneShot<Result<Void, MillraceError>>.value(
             whenCancelled: .failure(.cancelled.withUnknownOutcome)
-        ) { shot in
+        ) { promise in
             let timer = core.eventLoop.scheduleTask(in: timeout) {
-                _ = shot.give(.failure(Self.commitTimedOut))
+                _ = promise.resolve(.failure(Self.commitTimedOut))
             }
-            begin(offsets, membership) { result in
+            startCommit(offsets, membership) { result in
                 timer.cancel()
-                shot.give(result)
+                promise.resolve(result)
             }
         }
         try result.get()
@@ -45,26 +45,26 @@ extension Consumer {
     ///
     /// - Parameter completion: Called once on the client's event loop with the result of `commit`. Must not block.
     /// - Throws: `INVALID_ARGUMENT` if the consumer is not in a group.
-    public func enqueueCommit(
+    public func commitAsync(
         _ offsets: [GroupOffset]? = nil,
         completion: @escaping @Sendable (Result<Void, MillraceError>) -> Void = { _ in }
     ) throws(MillraceError) {
-        guard let membership else { throw Self.noGroup }
-        begin(offsets, membership, completion)
+        guard let membership else { throw Self.notInGroup }
+        startCommit(offsets, membership, completion)
     }
 
     /// Starts committing `offsets`, or all returned records.
     ///
     /// Manually committed records are marked as processed, so that an auto-commit cannot move the offset back.
-    private func begin(
+    private func startCommit(
         _ offsets: [GroupOffset]?, _ membership: GroupMembership,
-        _ done: @escaping OffsetCommits.Completion
+        _ done: @escaping OffsetCommitQueue.Completion
     ) {
         buffer.withProgress { progress in
             if let offsets {
                 for offset in offsets { progress.finish(upTo: offset) }
             } else {
-                progress.finishAtHand()
+                progress.finishOutstanding()
             }
             let isEverything = offsets == nil
             let wanted = offsets ?? progress.finished()
@@ -82,7 +82,7 @@ extension Consumer {
     public func committed(
         _ partitions: [TopicPartition]
     ) async throws(MillraceError) -> [TopicPartition: GroupOffset] {
-        guard let membership else { throw Self.noGroup }
+        guard let membership else { throw Self.notInGroup }
         var request = WireFetchOffsetsRequest()
         request.group = membership.group
         request.partitions = Dictionary(grouping: partitions, by: \.topic).map { topic, names in
@@ -91,10 +91,10 @@ extension Consumer {
             partitions.partitions = names.map(\.partition)
             return partitions
         }
-        let answer: WireFetchOffsetsResponse = try await core.callAny(
-            CoordinatorLink.path("FetchOffsets"), request)
+        let response: WireFetchOffsetsResponse = try await core.callAny(
+            CoordinatorConnection.path("FetchOffsets"), request)
         var committed: [TopicPartition: GroupOffset] = [:]
-        for offset in answer.offsets where offset.hasOffset {
+        for offset in response.offsets where offset.hasOffset {
             let name = TopicPartition(topic: offset.topic, partition: offset.partition)
             committed[name] = GroupOffset(
                 topic: offset.topic, partition: offset.partition, offset: offset.offset,
@@ -105,10 +105,10 @@ extension Consumer {
     }
 
     /// Commits the processed records if auto-commit is enabled, even in a cancelled task.
-    func commitFinished() async {
+    func commitProcessed() async {
         guard let membership else { return }
         await withCheckedContinuation { waiting in
-            core.eventLoop.execute { membership.commitFinished { waiting.resume() } }
+            core.eventLoop.execute { membership.commitProcessed { waiting.resume() } }
         }
     }
 

@@ -1,7 +1,7 @@
 import Essentials
 
 /// Determines which records `Consumer.forEach` processes sequentially.
-public enum HandlingOrder: Sendable, Hashable {
+public enum ProcessingOrder: Sendable, Hashable {
     /// Records of the same partition.
     case partition
     /// Records with the same key, while records without a key are processed in any order.
@@ -10,15 +10,15 @@ public enum HandlingOrder: Sendable, Hashable {
 
 extension Consumer {
     private enum Event: Sendable {
-        case read(ConsumerBuffer.Next)
-        case handled(HandlerSchedule.Work, Handled)
+        case read(ConsumerBuffer.ReadResult)
+        case handled(HandlerSchedule.Work, HandlerResult)
     }
 
-    private struct Handled: Sendable {
+    private struct HandlerResult: Sendable {
         /// The number of records that were passed to the handler.
-        var begun = 0
+        var started = 0
         var done = 0
-        var isPartitionGone = false
+        var isPartitionRevoked = false
         var error: (any Error)?
     }
 
@@ -33,7 +33,7 @@ extension Consumer {
     ///   - order: Which records are processed sequentially.
     /// - Throws: The first error of `handler`, `INVALID_ARGUMENT` if `concurrency` is below 1, or an error of `poll`.
     public func forEach(
-        concurrency: Int = 1, by order: HandlingOrder = .partition,
+        concurrency: Int = 1, by order: ProcessingOrder = .partition,
         _ handler: @escaping @Sendable (ConsumedRecord) async throws -> Void
     ) async throws {
         guard concurrency > 0 else {
@@ -75,10 +75,10 @@ extension Consumer {
                     let progress = schedule.finish(work, count: handled.done)
                     buffer.withProgress {
                         $0.finish(
-                            work.number, at: progress.position, count: handled.begun,
+                            work.fetcherID, at: progress.position, count: handled.started,
                             bytes: progress.bytes)
                     }
-                    if handled.isPartitionGone { schedule.drop(work.number) }
+                    if handled.isPartitionRevoked { schedule.drop(work.fetcherID) }
                     if Task.isCancelled { isEnding = true }
                     if let error = handled.error {
                         if failure == nil { failure = error }
@@ -91,26 +91,26 @@ extension Consumer {
         buffer.withProgress { progress in
             for (number, batches) in unfinished {
                 for batch in batches.reversed() {
-                    progress.giveBack(batch, of: number, isCounted: true)
+                    progress.requeue(batch, of: number, isCounted: true)
                 }
             }
         }
-        if buffer.isReadToTheEnd { await leaveGroup() } else { await commitFinished() }
+        if buffer.isDrained { await leaveGroup() } else { await commitProcessed() }
         if let failure, !(failure is CancellationError && Task.isCancelled) { throw failure }
     }
 
     /// Adds fetched records to the schedule, and returns false at the end of the input.
     private func take(
-        _ next: ConsumerBuffer.Next, _ schedule: inout HandlerSchedule
+        _ next: ConsumerBuffer.ReadResult, _ schedule: inout HandlerSchedule
     ) throws(MillraceError) -> Bool {
         switch next {
         case .records(let taken):
-            let progress = try schedule.add(taken.records, of: taken.number)
+            let progress = try schedule.add(taken.records, of: taken.fetcherID)
             buffer.withProgress {
-                $0.finish(taken.number, at: progress.position, count: 0, bytes: progress.bytes)
+                $0.finish(taken.fetcherID, at: progress.position, count: 0, bytes: progress.bytes)
             }
             return true
-        case .nothing:
+        case .timedOut:
             return true
         case .ended:
             return false
@@ -123,20 +123,20 @@ extension Consumer {
     private func handle(
         _ work: HandlerSchedule.Work,
         _ handler: @Sendable (ConsumedRecord) async throws -> Void
-    ) async -> Handled {
+    ) async -> HandlerResult {
         let end = SystemClock.now + .milliseconds(1)
-        var handled = Handled()
+        var handled = HandlerResult()
         for item in work.items {
-            switch await buffer.begin(work.number) {
+            switch await buffer.beginProcessing(work.fetcherID) {
             case .granted:
                 break
-            case .gone:
-                handled.isPartitionGone = true
+            case .revoked:
+                handled.isPartitionRevoked = true
                 return handled
             case .cancelled:
                 return handled
             }
-            handled.begun += 1
+            handled.started += 1
             do {
                 try await handler(item.record)
             } catch {

@@ -3,24 +3,25 @@ import NIOCore
 import Synchronization
 
 /// Caches the decoded records of a partition that exceeded the last poll's record limit.
-final class DecodedRest: Sendable {
-    struct Rest: Sendable {
-        var number: Int
+final class DecodedRemainder: Sendable {
+    struct Remainder: Sendable {
+        var fetcherID: Int
         var end: Offset
         var records: ArraySlice<ConsumedRecord>
     }
 
     // Locked, because each poll may run on a different thread.
-    private let rest = Mutex<Rest?>(nil)
+    private let rest = Mutex<Remainder?>(nil)
 
     /// Returns the records of `taken`, from the cache if possible.
-    func records(of taken: ConsumerBuffer.Taken) throws(MillraceError) -> ArraySlice<ConsumedRecord>
-    {
+    func records(of taken: ConsumerBuffer.DeliveredRecords) throws(MillraceError) -> ArraySlice<
+        ConsumedRecord
+    > {
         let known = rest.withLock { rest in
             defer { rest = nil }
             return rest
         }
-        if let known, known.number == taken.number, known.end == taken.records.end.offset,
+        if let known, known.fetcherID == taken.fetcherID, known.end == taken.records.end.offset,
             known.records.first?.offset == taken.records.startOffset
         {
             return known.records
@@ -28,9 +29,10 @@ final class DecodedRest: Sendable {
         return try taken.records.all()[...]
     }
 
-    func keep(_ records: ArraySlice<ConsumedRecord>, of taken: ConsumerBuffer.Taken) {
+    func keep(_ records: ArraySlice<ConsumedRecord>, of taken: ConsumerBuffer.DeliveredRecords) {
         rest.withLock {
-            $0 = Rest(number: taken.number, end: taken.records.end.offset, records: records)
+            $0 = Remainder(
+                fetcherID: taken.fetcherID, end: taken.records.end.offset, records: records)
         }
     }
 }
@@ -45,18 +47,18 @@ extension Consumer {
     ///   `UNKNOWN_TOPIC_OR_PARTITION`, `CORRUPT_MESSAGE`, an authentication or authorization error, a coordinator's
     ///   rejection of the member such as `FENCED_INSTANCE_ID`, or `CLIENT_CLOSED`. `INVALID_ARGUMENT` if `maxRecords`
     ///   is below 1 or another task is reading.
-    public func nextRecords(
-        upTo count: Int = 500, within time: Duration
+    public func poll(
+        maxRecords count: Int = 500, timeout time: Duration
     ) async throws(MillraceError) -> [ConsumedRecord] {
         guard count > 0 else { throw .invalidArgument("maxRecords must be at least 1") }
         let deadline = core.now + .init(time)
         var records: [ConsumedRecord] = []
         while records.count < count {
             let next = await buffer.next(
-                for: .calls, continues: !records.isEmpty, until: deadline)
+                for: .poll, continues: !records.isEmpty, until: deadline)
             guard case .records(let taken) = next else {
                 if case .failed(let error) = next { throw error }
-                if records.isEmpty, buffer.isReadToTheEnd { await leaveGroup() }
+                if records.isEmpty, buffer.isDrained { await leaveGroup() }
                 break
             }
             let new: ArraySlice<ConsumedRecord>
@@ -64,7 +66,9 @@ extension Consumer {
                 new = try decoded.records(of: taken)
             } catch {
                 // Put the undecodable records back, and return the preceding ones first.
-                buffer.withProgress { $0.cutLast(taken, at: Offset(taken.records.startOffset)) }
+                buffer.withProgress {
+                    $0.truncateLast(taken, at: Offset(taken.records.startOffset))
+                }
                 if records.isEmpty { throw error }
                 break
             }
@@ -72,7 +76,7 @@ extension Consumer {
             records += fitting
             let rest = new.dropFirst(fitting.count)
             if let first = rest.first {
-                buffer.withProgress { $0.cutLast(taken, at: Offset(first.offset)) }
+                buffer.withProgress { $0.truncateLast(taken, at: Offset(first.offset)) }
                 decoded.keep(rest, of: taken)
             }
         }
@@ -100,12 +104,12 @@ extension Consumer {
     public func seek(
         _ partition: TopicPartition, to start: StartPosition
     ) async throws(MillraceError) {
-        let isRead: Bool = try await core.wait { [fetchers, membership] done in
+        let isAssigned: Bool = try await core.wait { [fetchers, membership] done in
             done(
                 .success(
                     membership?.seek(partition, to: start) ?? fetchers.seek(partition, to: start)))
         }
-        guard isRead else {
+        guard isAssigned else {
             throw .invalidArgument(
                 "cannot seek in \(partition): it is not assigned to this consumer")
         }
@@ -124,7 +128,7 @@ extension Consumer {
     public func subscribe(
         to topics: [String], topicPattern: String = ""
     ) throws(MillraceError) {
-        guard let membership else { throw Self.noGroup }
+        guard let membership else { throw Self.notInGroup }
         guard !topics.isEmpty || !topicPattern.isEmpty else {
             throw .invalidArgument("specify at least one topic or a pattern, or close the consumer")
         }
@@ -133,7 +137,7 @@ extension Consumer {
         }
     }
 
-    static var noGroup: MillraceError {
+    static var notInGroup: MillraceError {
         .invalidArgument("this consumer is not in a group; create it with `group:`")
     }
 }

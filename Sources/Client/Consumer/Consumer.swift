@@ -1,4 +1,3 @@
-import Essentials
 import NIOCore
 
 /// Consumes committed records in partition order, as a group member or from manually assigned partitions.
@@ -19,7 +18,7 @@ public final class Consumer: AsyncSequence, Sendable {
     let fetchers: ConsumerFetchers
     /// `nil` with manual assignment.
     let membership: GroupMembership?
-    let decoded = DecodedRest()
+    let decoded = DecodedRemainder()
 
     /// Creates a consumer of manually assigned partitions.
     ///
@@ -28,7 +27,8 @@ public final class Consumer: AsyncSequence, Sendable {
     /// - Throws: `INVALID_ARGUMENT` if the partitions are empty or invalid, or the configuration is invalid;
     ///   `CLIENT_CLOSED`.
     public convenience init(
-        client: MillraceClient, partitions: [ConsumerAssignment], followsGrowth: Bool = false,
+        client: MillraceClient, partitions: [ConsumerAssignment],
+        includesNewPartitions: Bool = false,
         configuration: ConsumerConfiguration = .init()
     ) throws(MillraceError) {
         guard !partitions.isEmpty else {
@@ -39,7 +39,7 @@ public final class Consumer: AsyncSequence, Sendable {
         }
         try self.init(client, configuration, group: nil)
         core.eventLoop.execute { [fetchers] in
-            fetchers.start(partitions, followingGrowth: followsGrowth)
+            fetchers.start(partitions, includingNewPartitions: includesNewPartitions)
         }
     }
 
@@ -84,7 +84,7 @@ public final class Consumer: AsyncSequence, Sendable {
     }
 
     deinit {
-        buffer.abandon(.calls)
+        buffer.abandon(.poll)
         core.eventLoop.execute { [fetchers, membership] in
             if let membership { membership.leave() } else { fetchers.stop() }
         }
@@ -108,7 +108,7 @@ public final class Consumer: AsyncSequence, Sendable {
             await core.run { [fetchers] in fetchers.stop() }
             return buffer.end()
         }
-        buffer.abandon(.calls)
+        buffer.abandon(.poll)
         await core.run { membership.leave() }
         if !buffer.isBusy { await leaveGroup() }
     }
@@ -122,11 +122,11 @@ public final class Consumer: AsyncSequence, Sendable {
     }
 
     public func makeAsyncIterator() -> Iterator {
-        Iterator(loop: ConsumerLoop(self))
+        Iterator(loop: ConsumerIteration(self))
     }
 
     public struct Iterator: AsyncIteratorProtocol {
-        fileprivate let loop: ConsumerLoop
+        fileprivate let loop: ConsumerIteration
 
         /// Returns the next records of any partition, or `nil` at the end, after `close`, or on cancellation.
         ///
@@ -136,8 +136,8 @@ public final class Consumer: AsyncSequence, Sendable {
             switch await consumer.buffer.next(for: loop.reader) {
             case .records(let taken):
                 return taken.records
-            case .ended, .nothing:
-                if consumer.buffer.isReadToTheEnd { await consumer.leaveGroup() }
+            case .ended, .timedOut:
+                if consumer.buffer.isDrained { await consumer.leaveGroup() }
                 return nil
             case .failed(let error):
                 throw error
@@ -158,7 +158,7 @@ public final class Consumer: AsyncSequence, Sendable {
 /// One iteration over a consumer, which it retains.
 ///
 /// When it is released, its unprocessed records are returned to the buffer for the next iteration.
-final class ConsumerLoop: Sendable {
+final class ConsumerIteration: Sendable {
     let consumer: Consumer
     let reader: ConsumerBuffer.Reader
 

@@ -4,38 +4,38 @@ import Synchronization
 /// Holds the records that are fetched but not yet processed, between the client's event loop and the application.
 final class ConsumerBuffer: Sendable {
     typealias Reader = ConsumerProgress.Reader
-    typealias Taken = ConsumerProgress.Taken
+    typealias DeliveredRecords = ConsumerProgress.DeliveredRecords
 
-    enum Next: Sendable {
-        case records(Taken)
+    enum ReadResult: Sendable {
+        case records(DeliveredRecords)
         case ended
         case failed(MillraceError)
         /// No records are available yet.
-        case nothing
+        case timedOut
     }
 
     /// Whether a handler may start processing a record.
     enum Permission: Sendable {
         case granted
-        case gone
+        case revoked
         case cancelled
     }
 
     private struct State: Sendable {
         var progress: ConsumerProgress
         /// The result that follows the buffered records.
-        var end: Next?
+        var end: ReadResult?
         /// The waiting reader, with `continues` set if it is adding to records that it has already received.
-        var reader: (shot: OneShot<Next>, name: Reader, continues: Bool)?
+        var reader: (shot: OneShot<ReadResult>, name: Reader, continues: Bool)?
         /// Records are delivered only until this time; see `MemberLease`.
-        var givesUntil: NIODeadline
+        var leaseExpiry: NIODeadline
         /// The handlers that are waiting for the lease to be extended.
-        var held: [OneShot<Void>] = []
+        var blockedHandlers: [OneShot<Void>] = []
         /// When the reader last requested or received records.
-        var lastMove: NIODeadline
+        var lastProgressAt: NIODeadline
         var isEndConfirmed = true
         var lastLoopNumber = 0
-        var onNews: (@Sendable () -> Void)?
+        var onChange: (@Sendable () -> Void)?
     }
 
     private let eventLoop: any EventLoop
@@ -48,16 +48,17 @@ final class ConsumerBuffer: Sendable {
         state = Mutex(
             State(
                 progress: ConsumerProgress(configuration, awaitsReader: isInGroup),
-                givesUntil: isInGroup ? .distantPast : .distantFuture, lastMove: eventLoop.now))
+                leaseExpiry: isInGroup ? .distantPast : .distantFuture,
+                lastProgressAt: eventLoop.now))
     }
 
     /// Accesses the state under the lock, and notifies the event loop of relevant changes.
     private func update<Result: Sendable>(_ body: (inout State) -> Result) -> Result {
-        let (result, onNews) = state.withLock { state -> (Result, (@Sendable () -> Void)?) in
+        let (result, onChange) = state.withLock { state -> (Result, (@Sendable () -> Void)?) in
             let result = body(&state)
-            return (result, state.progress.takeNews() ? state.onNews : nil)
+            return (result, state.progress.takeChanges() ? state.onChange : nil)
         }
-        onNews?()
+        onChange?()
         return result
     }
 
@@ -68,56 +69,56 @@ final class ConsumerBuffer: Sendable {
     // MARK: Event loop
 
     /// Sets a callback that runs on any thread when buffer space is freed or a revoked partition becomes idle.
-    func whenThereIsNews(_ body: @escaping @Sendable () -> Void) {
-        update { $0.onNews = body }
+    func setChangeHandler(_ body: @escaping @Sendable () -> Void) {
+        update { $0.onChange = body }
     }
 
     var isEndConfirmed: Bool { update { $0.isEndConfirmed } }
 
-    func noteUnconfirmedEnd() { update { $0.isEndConfirmed = false } }
+    func markEndUnconfirmed() { update { $0.isEndConfirmed = false } }
 
     func push(_ records: ConsumedRecords, fetcher: Int) {
         update { state in
             guard state.end == nil else { return }
             // A gap does not carry a real high watermark.
             if records.gap == nil {
-                state.progress.noteHighWatermark(records.committedEnd, of: fetcher)
+                state.progress.updateHighWatermark(records.highWatermarkOffset, of: fetcher)
             }
             state.progress.add(records, of: fetcher)
-            serve(&state)
+            serveReader(&state)
         }
     }
 
     func setPaused(_ isPaused: Bool, _ names: [TopicPartition]) {
         update { state in
             for name in names { state.progress.setPaused(isPaused, name) }
-            serve(&state)
+            serveReader(&state)
         }
     }
 
     /// Allows records to be delivered until `deadline`.
-    func give(until deadline: NIODeadline) {
+    func setLease(until deadline: NIODeadline) {
         update { state in
-            state.givesUntil = deadline
-            serve(&state)
-            release(&state)
+            state.leaseExpiry = deadline
+            serveReader(&state)
+            wakeHandlers(&state)
         }
     }
 
     /// Stops delivering records of these partitions.
-    func leave(_ names: [TopicPartition]) {
+    func revoke(_ names: [TopicPartition]) {
         update { state in
-            for name in names { state.progress.leave(name) }
-            serve(&state)
-            release(&state)
+            for name in names { state.progress.revoke(name) }
+            serveReader(&state)
+            wakeHandlers(&state)
         }
     }
 
     func remove(_ names: [TopicPartition]) {
         update { state in
             for name in names { state.progress.remove(name) }
-            serve(&state)
-            release(&state)
+            serveReader(&state)
+            wakeHandlers(&state)
         }
     }
 
@@ -126,8 +127,8 @@ final class ConsumerBuffer: Sendable {
         update { state in
             guard state.end == nil else { return }
             state.end = error.map { .failed($0) } ?? .ended
-            serve(&state)
-            release(&state)
+            serveReader(&state)
+            wakeHandlers(&state)
         }
     }
 
@@ -135,7 +136,7 @@ final class ConsumerBuffer: Sendable {
     var isEnded: Bool { update { $0.end != nil } }
 
     /// Whether fetching has ended and the buffer is empty.
-    var isReadToTheEnd: Bool { update { $0.end != nil && !$0.progress.hasRecords } }
+    var isDrained: Bool { update { $0.end != nil && !$0.progress.hasRecords } }
 
     /// The partitions with records that are being processed.
     var busyPartitions: Set<TopicPartition> { update { $0.progress.busyPartitions } }
@@ -143,8 +144,8 @@ final class ConsumerBuffer: Sendable {
     var isBusy: Bool { update { $0.progress.isBusy } }
 
     /// Returns how long the reader has been processing its current records, or `nil` if it is idle.
-    func timeAtRecords(now: NIODeadline) -> TimeAmount? {
-        update { $0.progress.isBusy ? now - $0.lastMove : nil }
+    func processingTime(now: NIODeadline) -> TimeAmount? {
+        update { $0.progress.isBusy ? now - $0.lastProgressAt : nil }
     }
 
     // MARK: Reader
@@ -160,7 +161,7 @@ final class ConsumerBuffer: Sendable {
     func abandon(_ reader: Reader) {
         update { state in
             state.progress.abandon(reader)
-            serve(&state)
+            serveReader(&state)
         }
     }
 
@@ -170,21 +171,23 @@ final class ConsumerBuffer: Sendable {
     /// - Parameter continues: If true, the previously returned records are not marked as processed.
     func next(
         for reader: Reader, continues: Bool = false, until deadline: NIODeadline? = nil
-    ) async -> Next {
+    ) async -> ReadResult {
         var timer: Scheduled<Void>?
-        let next = await OneShot<Next>.value(whenCancelled: .ended) { shot in
+        let next = await OneShot<ReadResult>.value(whenCancelled: .ended) { promise in
             update { state in
-                if state.reader?.shot.isOpen == true {
-                    shot.give(.failed(.invalidArgument("only one task at a time may read")))
+                if state.reader?.shot.isPending == true {
+                    promise.resolve(.failed(.invalidArgument("only one task at a time may read")))
                     return
                 }
-                state.lastMove = eventLoop.now
-                if !continues { state.progress.settle(for: reader) }
-                state.reader = (shot, reader, continues)
-                serve(&state)
+                state.lastProgressAt = eventLoop.now
+                if !continues { state.progress.beginRead(for: reader) }
+                state.reader = (promise, reader, continues)
+                serveReader(&state)
             }
-            if let deadline, shot.isOpen {
-                timer = eventLoop.scheduleTask(deadline: deadline) { _ = shot.give(.nothing) }
+            if let deadline, promise.isPending {
+                timer = eventLoop.scheduleTask(deadline: deadline) {
+                    _ = promise.resolve(.timedOut)
+                }
             }
         }
         timer?.cancel()
@@ -192,45 +195,46 @@ final class ConsumerBuffer: Sendable {
     }
 
     /// Delivers records or the end of the sequence to the waiting reader, if possible.
-    private func serve(_ state: inout State) {
-        guard let (shot, name, continues) = state.reader else { return }
+    private func serveReader(_ state: inout State) {
+        guard let (promise, name, continues) = state.reader else { return }
         // A cancelled reader takes nothing, so that the records remain for the next one.
-        guard shot.isOpen else { return state.reader = nil }
-        if eventLoop.now < state.givesUntil, let taken = state.progress.take(for: name) {
+        guard promise.isPending else { return state.reader = nil }
+        if eventLoop.now < state.leaseExpiry, let taken = state.progress.take(for: name) {
             state.reader = nil
             // Time spent waiting for records does not count against `maxPollInterval`.
-            state.lastMove = eventLoop.now
-            if !shot.give(.records(taken)) { state.progress.undo(taken, for: name) }
+            state.lastProgressAt = eventLoop.now
+            if !promise.resolve(.records(taken)) { state.progress.undo(taken, for: name) }
         } else if let end = state.end, !state.progress.hasRecords {
             // Buffered records may be waiting for the lease to be renewed; the end comes after them.
             state.reader = nil
             // The reader returns its partial result first, and gets the error on its next call.
             if continues, case .failed = end {
-                shot.give(.nothing)
+                promise.resolve(.timedOut)
                 return
             }
             // An error is reported only once.
-            if shot.give(end) { state.end = .ended }
+            if promise.resolve(end) { state.end = .ended }
         }
     }
 
     /// Waits until a handler may process a record of the partition, and marks the partition as busy.
-    func begin(_ number: Int) async -> Permission {
+    func beginProcessing(_ fetcherID: Int) async -> Permission {
         while !Task.isCancelled {
             let permission = update { state -> Permission? in
-                guard state.progress.isGiven(number) else { return .gone }
-                guard eventLoop.now < state.givesUntil else { return nil }
-                state.lastMove = eventLoop.now
-                state.progress.begin(number)
+                guard state.progress.isDeliverable(fetcherID) else { return .revoked }
+                guard eventLoop.now < state.leaseExpiry else { return nil }
+                state.lastProgressAt = eventLoop.now
+                state.progress.beginProcessing(fetcherID)
                 return .granted
             }
             if let permission { return permission }
-            await OneShot<Void>.value(whenCancelled: ()) { shot in
+            await OneShot<Void>.value(whenCancelled: ()) { promise in
                 update { state in
-                    if eventLoop.now < state.givesUntil || !state.progress.isGiven(number) {
-                        shot.give(())
+                    if eventLoop.now < state.leaseExpiry || !state.progress.isDeliverable(fetcherID)
+                    {
+                        promise.resolve(())
                     } else {
-                        state.held.append(shot)
+                        state.blockedHandlers.append(promise)
                     }
                 }
             }
@@ -238,9 +242,9 @@ final class ConsumerBuffer: Sendable {
         return .cancelled
     }
 
-    private func release(_ state: inout State) {
-        let held = state.held
-        state.held = []
-        for shot in held { shot.give(()) }
+    private func wakeHandlers(_ state: inout State) {
+        let blockedHandlers = state.blockedHandlers
+        state.blockedHandlers = []
+        for promise in blockedHandlers { promise.resolve(()) }
     }
 }

@@ -39,13 +39,13 @@ public enum OffsetReset: Sendable, Hashable {
     /// The end of the partition.
     case latest
     /// The first record that is no older than this duration.
-    case ago(Duration)
+    case byDuration(Duration)
     /// Ends the consumer with `OFFSET_OUT_OF_RANGE`.
     case fail
 }
 
 /// A change in a group member's assignment.
-public enum PartitionChange: Sendable, Hashable {
+public enum RebalanceEvent: Sendable, Hashable {
     /// The partitions were assigned and not yet fetched, so `Consumer.seek` can choose the start position.
     case assigned([TopicPartition])
     /// The partitions are released when the callback returns, and their processed records can still be committed.
@@ -88,7 +88,7 @@ public struct ConsumerConfiguration: Sendable {
     ///
     /// If `nil`, a group member uses `earliest` and a consumer with manual assignment uses `fail`. A group always
     /// consumes newly created partitions from the beginning.
-    public var reset: OffsetReset?
+    public var autoOffsetReset: OffsetReset?
     /// Called as soon as skipped offsets are detected, on any thread; must not block.
     ///
     /// The gap is also reported in order with the records, as `ConsumedRecords.gap`.
@@ -130,7 +130,7 @@ public struct ConsumerConfiguration: Sendable {
     /// The preferred assignor, of which the group uses the one that most members prefer.
     public var assignor = GroupAssignor.uniform
     /// Called when partitions are assigned, revoked or lost; the next event waits until it returns.
-    public var onPartitionChange: (@Sendable (Consumer, PartitionChange) async -> Void)?
+    public var onRebalance: (@Sendable (Consumer, RebalanceEvent) async -> Void)?
 
     public init() {}
 
@@ -159,7 +159,7 @@ extension OffsetReset {
         switch self {
         case .earliest: .earliest
         case .latest: .latest
-        case .ago(let age): .timestamp(SystemClock.unixMilliseconds - age.milliseconds)
+        case .byDuration(let age): .timestamp(SystemClock.unixMilliseconds - age.milliseconds)
         case .fail: nil
         }
     }

@@ -13,15 +13,15 @@ final class ConsumerFetchers: ClientObserver, @unchecked Sendable {
     private let isInGroup: Bool
     /// The running fetchers, by id.
     private var fetchers: [Int: PartitionFetcher] = [:]
-    private var numbers: [TopicPartition: Int] = [:]
-    private var lastNumber = 0
+    private var fetcherIDs: [TopicPartition: Int] = [:]
+    private var lastFetcherID = 0
     private var isStopped = false
     /// The known partition count of each topic whose new partitions are consumed automatically.
-    private var grownTo: [String: Int] = [:]
+    private var partitionCounts: [String: Int] = [:]
     /// Called after a fatal fetch error has ended the consumer.
     var onFailure: (() -> Void)?
     /// Called when a revoked partition may have become idle, even after `stop`.
-    var onNews: (() -> Void)?
+    var onProgress: (() -> Void)?
 
     init(
         core: ClientCore, buffer: ConsumerBuffer, configuration: ConsumerConfiguration,
@@ -31,23 +31,23 @@ final class ConsumerFetchers: ClientObserver, @unchecked Sendable {
         self.buffer = buffer
         self.configuration = configuration
         self.isInGroup = isInGroup
-        buffer.whenThereIsNews { [weak self] in
+        buffer.setChangeHandler { [weak self] in
             guard let self else { return }
             self.core.eventLoop.execute { self.resume() }
         }
     }
 
     /// Starts fetching; must be called once, on the event loop.
-    func start(_ assignments: [ConsumerAssignment] = [], followingGrowth: Bool = false) {
+    func start(_ assignments: [ConsumerAssignment] = [], includingNewPartitions: Bool = false) {
         // The consumer may have been released in the meantime.
         guard !isStopped else { return }
-        if followingGrowth {
+        if includingNewPartitions {
             for assignment in assignments {
-                grownTo[assignment.topic] = max(
-                    grownTo[assignment.topic] ?? 0, Int(assignment.partition) + 1)
+                partitionCounts[assignment.topic] = max(
+                    partitionCounts[assignment.topic] ?? 0, Int(assignment.partition) + 1)
             }
         }
-        begin(assignments.map { (assignment: $0, epoch: nil) })
+        assign(assignments.map { (assignment: $0, epoch: nil) })
         core.observe(self)
     }
 
@@ -66,20 +66,20 @@ final class ConsumerFetchers: ClientObserver, @unchecked Sendable {
     /// Starts a fetcher for each partition, replacing any existing one.
     ///
     /// `epoch` is the leader epoch of the record before the start position, if known.
-    func begin(_ partitions: [(assignment: ConsumerAssignment, epoch: LeaderEpoch?)]) {
+    func assign(_ partitions: [(assignment: ConsumerAssignment, epoch: LeaderEpoch?)]) {
         var added: [PartitionFetcher] = []
         for (assignment, epoch) in partitions {
             let name = assignment.topicPartition
-            if let old = numbers[name] { fetchers.removeValue(forKey: old)?.stop() }
-            lastNumber += 1
-            let number = lastNumber
-            numbers[name] = number
+            if let old = fetcherIDs[name] { fetchers.removeValue(forKey: old)?.stop() }
+            lastFetcherID += 1
+            let number = lastFetcherID
+            fetcherIDs[name] = number
             buffer.withProgress { $0.add(number, name) }
-            core.want(assignment.topic)
+            core.addTopic(assignment.topic)
             let fetcher = PartitionFetcher(
-                number: number, assignment: assignment, epoch: epoch, core: core, buffer: buffer,
+                id: number, assignment: assignment, epoch: epoch, core: core, buffer: buffer,
                 configuration: configuration, isInGroup: isInGroup
-            ) { [weak self] error in self?.ended(number, error) }
+            ) { [weak self] error in self?.fetcherEnded(number, error) }
             fetchers[number] = fetcher
             added.append(fetcher)
         }
@@ -87,23 +87,23 @@ final class ConsumerFetchers: ClientObserver, @unchecked Sendable {
     }
 
     /// Stops fetching these partitions, while records in progress can still be finished.
-    func leave(_ names: [TopicPartition]) {
-        buffer.leave(names)
+    func revoke(_ names: [TopicPartition]) {
+        buffer.revoke(names)
         for name in names {
-            if let number = numbers[name] { fetchers.removeValue(forKey: number)?.stop() }
+            if let number = fetcherIDs[name] { fetchers.removeValue(forKey: number)?.stop() }
         }
     }
 
     func remove(_ names: [TopicPartition]) {
-        leave(names)
+        revoke(names)
         buffer.remove(names)
-        for name in names { numbers[name] = nil }
+        for name in names { fetcherIDs[name] = nil }
     }
 
     /// Restarts a partition at `start`, or returns false if it is not assigned.
     func seek(_ name: TopicPartition, to start: StartPosition) -> Bool {
-        guard numbers[name] != nil, !isStopped else { return false }
-        begin([(ConsumerAssignment(name, start: start), nil)])
+        guard fetcherIDs[name] != nil, !isStopped else { return false }
+        assign([(ConsumerAssignment(name, start: start), nil)])
         return true
     }
 
@@ -115,11 +115,11 @@ final class ConsumerFetchers: ClientObserver, @unchecked Sendable {
     }
 
     private func readNewPartitions() {
-        for (topic, known) in grownTo {
+        for (topic, known) in partitionCounts {
             let count = core.metadata.topics[topic]?.partitions.count ?? 0
             guard count > known else { continue }
-            grownTo[topic] = count
-            begin(
+            partitionCounts[topic] = count
+            assign(
                 (known..<count).map { number in
                     let name = TopicPartition(topic: topic, partition: Int32(number))
                     return (ConsumerAssignment(name, start: .earliest), nil)
@@ -132,13 +132,13 @@ final class ConsumerFetchers: ClientObserver, @unchecked Sendable {
         buffer.end(with: .closed)
     }
 
-    func timePassed(now: NIODeadline) {
-        for fetcher in fetchers.values { fetcher.timePassed(now: now) }
+    func tick(now: NIODeadline) {
+        for fetcher in fetchers.values { fetcher.tick(now: now) }
     }
 
-    func leaderDoubts(now: NIODeadline) -> [(reason: LeaderDoubt, leader: BrokerAddress?)] {
+    func suspectLeaders(now: NIODeadline) -> [(reason: LeaderSuspicion, leader: BrokerAddress?)] {
         fetchers.values.compactMap { fetcher in
-            fetcher.leaderDoubt(now: now).map { ($0, fetcher.leader?.address) }
+            fetcher.leaderSuspicion(now: now).map { ($0, fetcher.leader?.address) }
         }
     }
 
@@ -146,13 +146,13 @@ final class ConsumerFetchers: ClientObserver, @unchecked Sendable {
 
     /// Resumes the fetchers that were waiting for buffer space.
     private func resume() {
-        for number in buffer.withProgress({ $0.takeThoseWithRoom() }) {
+        for number in buffer.withProgress({ $0.takeWaitingFetchers() }) {
             fetchers[number]?.resume()
         }
-        onNews?()
+        onProgress?()
     }
 
-    private func ended(_ number: Int, _ error: MillraceError?) {
+    private func fetcherEnded(_ number: Int, _ error: MillraceError?) {
         fetchers[number] = nil
         if let error {
             let onFailure = onFailure

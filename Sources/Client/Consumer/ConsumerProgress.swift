@@ -1,6 +1,5 @@
 import DequeModule
 import Essentials
-import NIOCore
 
 /// A position in a partition: the next offset, and the leader epoch of the preceding record.
 struct ReadPosition: Hashable, Sendable {
@@ -18,13 +17,13 @@ struct ConsumerProgress: Sendable {
         /// A `for await` loop, with a unique id.
         case loop(Int)
         /// `Consumer.poll`.
-        case calls
+        case poll
         /// `Consumer.forEach`, which reports its own progress.
         case handlers
     }
 
-    struct Taken: Sendable {
-        var number: Int
+    struct DeliveredRecords: Sendable {
+        var fetcherID: Int
         var records: ConsumedRecords
     }
 
@@ -34,26 +33,26 @@ struct ConsumerProgress: Sendable {
         /// The size of `waiting`, plus the records that handlers have taken but not finished.
         var bytes = 0
         /// The position of the next record to deliver; `nil` until the start is known.
-        var given: ReadPosition?
+        var delivered: ReadPosition?
         /// The lowest offset consumed since the partition was assigned; `nil` until the start is known.
         var start: Offset?
         /// The reader has processed all records before this position.
         var finished: ReadPosition?
         /// The position that the application has committed explicitly.
-        var declared: ReadPosition?
+        var markedProcessed: ReadPosition?
         var highWatermark: Offset?
         /// The number of batches, or for handlers records, that are being processed.
-        var underWay = 0
+        var inProgress = 0
         /// Whether delivery has stopped.
-        var isLeaving = false
-        var hasTurn = false
+        var isRevoked = false
+        var isQueued = false
 
         /// The later of `finished` and `markedProcessed`.
         var done: ReadPosition? {
-            guard let declared, let finished, declared.offset > finished.offset else {
+            guard let markedProcessed, let finished, markedProcessed.offset > finished.offset else {
                 return finished
             }
-            return declared
+            return markedProcessed
         }
     }
 
@@ -63,17 +62,17 @@ struct ConsumerProgress: Sendable {
     private let bufferBytes: Int
 
     private var partitions: [Int: Partition] = [:]
-    private var numbers: [TopicPartition: Int] = [:]
+    private var fetcherIDs: [TopicPartition: Int] = [:]
     /// The paused partitions, which may not have a fetcher yet.
     private var paused: Set<TopicPartition> = []
-    private var turns: Deque<Int> = []
+    private var readyQueue: Deque<Int> = []
     private var bytes = 0
     /// The records that were delivered to `currentReader` and may still be in progress.
-    private var atHand: [Taken] = []
-    private var holder: Reader?
-    private var waitingForRoom: Set<Int> = []
+    private var outstanding: [DeliveredRecords] = []
+    private var currentReader: Reader?
+    private var waitingForSpace: Set<Int> = []
     /// Whether the event loop needs to be notified.
-    private var hasNews = false
+    private var hasChanges = false
 
     init(_ configuration: ConsumerConfiguration, awaitsReader: Bool) {
         self.awaitsReader = awaitsReader
@@ -84,96 +83,98 @@ struct ConsumerProgress: Sendable {
     // MARK: Partitions
 
     /// Adds a partition, replacing its previous state.
-    mutating func add(_ number: Int, _ name: TopicPartition) {
+    mutating func add(_ fetcherID: Int, _ name: TopicPartition) {
         var partition = Partition(name: name)
-        if let old = numbers[name] {
+        if let old = fetcherIDs[name] {
             partition.start = partitions[old]?.start
             remove(old)
         }
-        numbers[name] = number
-        partitions[number] = partition
+        fetcherIDs[name] = fetcherID
+        partitions[fetcherID] = partition
     }
 
     /// Sets the partition's start position.
-    mutating func started(_ number: Int, at position: ReadPosition) {
-        partitions[number]?.given = position
-        partitions[number]?.finished = position
-        noteStart(number, position.offset)
+    mutating func started(_ fetcherID: Int, at position: ReadPosition) {
+        partitions[fetcherID]?.delivered = position
+        partitions[fetcherID]?.finished = position
+        updateStart(fetcherID, position.offset)
     }
 
     /// Rewinds to `offset` after the log was truncated below the consumer's position.
-    mutating func wentBack(_ number: Int, to offset: Offset) {
-        partitions[number]?.declared = nil
-        noteStart(number, offset)
+    mutating func rewind(_ fetcherID: Int, to offset: Offset) {
+        partitions[fetcherID]?.markedProcessed = nil
+        updateStart(fetcherID, offset)
     }
 
-    private mutating func noteStart(_ number: Int, _ offset: Offset) {
-        let start = min(partitions[number]?.start ?? offset, offset)
-        partitions[number]?.start = start
+    private mutating func updateStart(_ fetcherID: Int, _ offset: Offset) {
+        let start = min(partitions[fetcherID]?.start ?? offset, offset)
+        partitions[fetcherID]?.start = start
     }
 
     /// Returns the lowest offset consumed since the partition was assigned.
     func start(of name: TopicPartition) -> Offset? {
-        numbers[name].flatMap { partitions[$0]?.start }
+        fetcherIDs[name].flatMap { partitions[$0]?.start }
     }
 
     /// Stops delivering a partition, while records in progress can still be finished.
-    mutating func leave(_ name: TopicPartition) {
-        guard let number = numbers[name], let partition = partitions[number] else { return }
+    mutating func revoke(_ name: TopicPartition) {
+        guard let fetcherID = fetcherIDs[name], let partition = partitions[fetcherID] else {
+            return
+        }
         let dropped = partition.waiting.reduce(0) { $0 + $1.byteCount }
-        partitions[number]?.isLeaving = true
-        partitions[number]?.waiting = []
-        free(dropped, of: number)
+        partitions[fetcherID]?.isRevoked = true
+        partitions[fetcherID]?.waiting = []
+        free(dropped, of: fetcherID)
     }
 
     /// Removes a partition and ignores the outcome of its records in progress.
     mutating func remove(_ name: TopicPartition) {
-        if let number = numbers.removeValue(forKey: name) { remove(number) }
+        if let fetcherID = fetcherIDs.removeValue(forKey: name) { remove(fetcherID) }
         paused.remove(name)
     }
 
-    private mutating func remove(_ number: Int) {
-        guard let partition = partitions[number] else { return }
-        free(partition.bytes, of: number)
-        waitingForRoom.remove(number)
-        if partition.underWay == 0 {
-            partitions[number] = nil
+    private mutating func remove(_ fetcherID: Int) {
+        guard let partition = partitions[fetcherID] else { return }
+        free(partition.bytes, of: fetcherID)
+        waitingForSpace.remove(fetcherID)
+        if partition.inProgress == 0 {
+            partitions[fetcherID] = nil
         } else {
             // Keep the entry until processing ends, so that the partition counts as busy.
-            partitions[number]?.isLeaving = true
-            partitions[number]?.waiting = []
+            partitions[fetcherID]?.isRevoked = true
+            partitions[fetcherID]?.waiting = []
         }
     }
 
     /// The partitions with records that are being processed.
     var busyPartitions: Set<TopicPartition> {
-        Set(partitions.values.lazy.filter { $0.underWay > 0 }.map(\.name))
+        Set(partitions.values.lazy.filter { $0.inProgress > 0 }.map(\.name))
     }
 
-    var isBusy: Bool { partitions.values.contains { $0.underWay > 0 } }
+    var isBusy: Bool { partitions.values.contains { $0.inProgress > 0 } }
 
     mutating func setPaused(_ isPaused: Bool, _ name: TopicPartition) {
         if isPaused {
             paused.insert(name)
-        } else if paused.remove(name) != nil, let number = numbers[name] {
-            if waitingForRoom.contains(number) { hasNews = true }
-            giveTurn(number)
+        } else if paused.remove(name) != nil, let fetcherID = fetcherIDs[name] {
+            if waitingForSpace.contains(fetcherID) { hasChanges = true }
+            markReady(fetcherID)
         }
     }
 
     func position(of name: TopicPartition) -> Offset? {
-        numbers[name].flatMap { partitions[$0]?.given?.offset }
+        fetcherIDs[name].flatMap { partitions[$0]?.delivered?.offset }
     }
 
     func lag(of name: TopicPartition) -> Int64? {
-        guard let number = numbers[name], let partition = partitions[number],
-            let given = partition.given, let end = partition.highWatermark
+        guard let fetcherID = fetcherIDs[name], let partition = partitions[fetcherID],
+            let delivered = partition.delivered, let end = partition.highWatermark
         else { return nil }
         // Clamp both offsets, because they come from the caller or a broker.
-        return max(0, max(end, 0) - max(given.offset, 0))
+        return max(0, max(end, 0) - max(delivered.offset, 0))
     }
 
-    var names: [TopicPartition] { numbers.keys.sorted() }
+    var names: [TopicPartition] { fetcherIDs.keys.sorted() }
 
     /// Returns the processed positions of `names`, or of all partitions.
     func finished(of names: [TopicPartition]? = nil) -> [GroupOffset] {
@@ -181,11 +182,12 @@ struct ConsumerProgress: Sendable {
     }
 
     /// Returns the delivered positions of those partitions in `names` that have delivered records.
-    func given(of names: [TopicPartition]) -> [GroupOffset] {
+    func delivered(of names: [TopicPartition]) -> [GroupOffset] {
         offsets(of: names) { partition in
-            guard let start = partition.start, let given = partition.given, given.offset > start
+            guard let start = partition.start, let delivered = partition.delivered,
+                delivered.offset > start
             else { return nil }
-            return given
+            return delivered
         }
     }
 
@@ -193,7 +195,7 @@ struct ConsumerProgress: Sendable {
         of names: [TopicPartition], at position: (Partition) -> ReadPosition?
     ) -> [GroupOffset] {
         names.compactMap { name in
-            guard let partition = numbers[name].flatMap({ partitions[$0] }),
+            guard let partition = fetcherIDs[name].flatMap({ partitions[$0] }),
                 let position = position(partition)
             else { return nil }
             return GroupOffset(
@@ -204,47 +206,47 @@ struct ConsumerProgress: Sendable {
 
     // MARK: Fetchers
 
-    mutating func add(_ records: ConsumedRecords, of number: Int) {
-        guard partitions[number]?.isLeaving == false else { return }
-        partitions[number]?.waiting.append(records)
-        partitions[number]?.bytes += records.byteCount
+    mutating func add(_ records: ConsumedRecords, of fetcherID: Int) {
+        guard partitions[fetcherID]?.isRevoked == false else { return }
+        partitions[fetcherID]?.waiting.append(records)
+        partitions[fetcherID]?.bytes += records.byteCount
         bytes += records.byteCount
-        giveTurn(number)
+        markReady(fetcherID)
     }
 
-    mutating func noteHighWatermark(_ offset: Offset, of number: Int) {
-        partitions[number]?.highWatermark = offset
+    mutating func updateHighWatermark(_ offset: Offset, of fetcherID: Int) {
+        partitions[fetcherID]?.highWatermark = offset
     }
 
     /// Returns whether a fetcher may fetch, and otherwise registers it for `takeWaitingFetchers`.
-    mutating func hasRoom(_ number: Int) -> Bool {
-        guard let partition = partitions[number] else { return false }
-        let hasRoom =
+    mutating func hasSpace(_ fetcherID: Int) -> Bool {
+        guard let partition = partitions[fetcherID] else { return false }
+        let hasSpace =
             partition.bytes < prefetchBytes && (partition.bytes == 0 || bytes < bufferBytes)
             && !paused.contains(partition.name)
-        if !hasRoom { waitingForRoom.insert(number) }
-        return hasRoom
+        if !hasSpace { waitingForSpace.insert(fetcherID) }
+        return hasSpace
     }
 
     /// Removes and returns the fetchers that were waiting for buffer space.
-    mutating func takeThoseWithRoom() -> [Int] {
-        let numbers = waitingForRoom.sorted()
-        waitingForRoom = []
-        return numbers
+    mutating func takeWaitingFetchers() -> [Int] {
+        let fetcherIDs = waitingForSpace.sorted()
+        waitingForSpace = []
+        return fetcherIDs
     }
 
-    private mutating func free(_ count: Int, of number: Int) {
-        let count = min(count, partitions[number]?.bytes ?? 0)
-        partitions[number]?.bytes -= count
+    private mutating func free(_ count: Int, of fetcherID: Int) {
+        let count = min(count, partitions[fetcherID]?.bytes ?? 0)
+        partitions[fetcherID]?.bytes -= count
         bytes -= count
-        if count > 0, !waitingForRoom.isEmpty { hasNews = true }
+        if count > 0, !waitingForSpace.isEmpty { hasChanges = true }
     }
 
     /// Returns and clears `hasChanges`.
-    mutating func takeNews() -> Bool {
-        let hadNews = hasNews
-        hasNews = false
-        return hadNews
+    mutating func takeChanges() -> Bool {
+        let hadChanges = hasChanges
+        hasChanges = false
+        return hadChanges
     }
 
     // MARK: Reader
@@ -252,61 +254,66 @@ struct ConsumerProgress: Sendable {
     /// Marks the outstanding records as processed, because `reader` is requesting more.
     ///
     /// Records that an earlier loop left unfinished are requeued instead.
-    mutating func settle(for reader: Reader) {
-        if holder == reader || holder == .calls { finishAtHand() } else { giveBackAtHand() }
-        holder = reader
+    mutating func beginRead(for reader: Reader) {
+        if currentReader == reader || currentReader == .poll {
+            finishOutstanding()
+        } else {
+            requeueOutstanding()
+        }
+        currentReader = reader
     }
 
     /// Requeues the outstanding records of a reader that has ended.
     mutating func abandon(_ reader: Reader) {
-        if holder == reader { giveBackAtHand() }
+        if currentReader == reader { requeueOutstanding() }
     }
 
-    mutating func finishAtHand() {
-        let taken = atHand
-        atHand = []
-        for taken in taken { finish(taken.number, at: taken.records.end, count: 1) }
+    mutating func finishOutstanding() {
+        let taken = outstanding
+        outstanding = []
+        for taken in taken { finish(taken.fetcherID, at: taken.records.end, count: 1) }
     }
 
-    private mutating func giveBackAtHand() {
-        let taken = atHand
-        atHand = []
+    private mutating func requeueOutstanding() {
+        let taken = outstanding
+        outstanding = []
         for taken in taken.reversed() {
-            finish(taken.number, at: nil, count: 1)
+            finish(taken.fetcherID, at: nil, count: 1)
             if taken.records.startOffset < taken.records.nextOffset {
-                giveBack(taken.records, of: taken.number)
+                requeue(taken.records, of: taken.fetcherID)
             }
         }
     }
 
     /// Marks records as processed up to an explicit commit, which may be inside a batch or a requeued one.
     mutating func finish(upTo offset: GroupOffset) {
-        guard let number = numbers[offset.topicPartition], let done = partitions[number]?.done,
+        guard let fetcherID = fetcherIDs[offset.topicPartition],
+            let done = partitions[fetcherID]?.done,
             done.offset.rawValue < offset.offset
         else { return }
-        partitions[number]?.declared = ReadPosition(
+        partitions[fetcherID]?.markedProcessed = ReadPosition(
             offset: Offset(offset.offset), epoch: offset.leaderEpoch.map { LeaderEpoch($0) })
-        for index in atHand.indices where atHand[index].number == number {
-            atHand[index].records = atHand[index].records.from(Offset(offset.offset))
+        for index in outstanding.indices where outstanding[index].fetcherID == fetcherID {
+            outstanding[index].records = outstanding[index].records.from(Offset(offset.offset))
         }
     }
 
     /// Takes the next records of the next ready partition.
-    mutating func take(for reader: Reader) -> Taken? {
-        while let number = turns.popFirst() {
-            partitions[number]?.hasTurn = false
-            guard isReadable(number), let records = partitions[number]?.waiting.popFirst()
+    mutating func take(for reader: Reader) -> DeliveredRecords? {
+        while let fetcherID = readyQueue.popFirst() {
+            partitions[fetcherID]?.isQueued = false
+            guard isReadable(fetcherID), let records = partitions[fetcherID]?.waiting.popFirst()
             else { continue }
-            giveTurn(number)
-            let taken = Taken(number: number, records: records)
+            markReady(fetcherID)
+            let taken = DeliveredRecords(fetcherID: fetcherID, records: records)
             guard reader != .handlers else { return taken }
-            free(records.byteCount, of: number)
-            partitions[number]?.given = records.end
+            free(records.byteCount, of: fetcherID)
+            partitions[fetcherID]?.delivered = records.end
             if awaitsReader {
-                partitions[number]?.underWay += 1
-                atHand.append(taken)
+                partitions[fetcherID]?.inProgress += 1
+                outstanding.append(taken)
             } else {
-                partitions[number]?.finished = records.end
+                partitions[fetcherID]?.finished = records.end
             }
             return taken
         }
@@ -314,74 +321,76 @@ struct ConsumerProgress: Sendable {
     }
 
     /// Requeues records that were taken for a reader that has been cancelled.
-    mutating func undo(_ taken: Taken, for reader: Reader) {
+    mutating func undo(_ taken: DeliveredRecords, for reader: Reader) {
         if reader != .handlers, awaitsReader {
-            atHand.removeLast()
-            finish(taken.number, at: nil, count: 1)
+            outstanding.removeLast()
+            finish(taken.fetcherID, at: nil, count: 1)
         }
-        giveBack(taken.records, of: taken.number, isCounted: reader == .handlers)
+        requeue(taken.records, of: taken.fetcherID, isCounted: reader == .handlers)
     }
 
     /// Requeues the part of the last delivery from `offset` on.
-    mutating func cutLast(_ taken: Taken, at offset: Offset) {
-        if let last = atHand.indices.last { atHand[last].records = taken.records.upTo(offset) }
-        giveBack(taken.records.from(offset), of: taken.number)
+    mutating func truncateLast(_ taken: DeliveredRecords, at offset: Offset) {
+        if let last = outstanding.indices.last {
+            outstanding[last].records = taken.records.upTo(offset)
+        }
+        requeue(taken.records.from(offset), of: taken.fetcherID)
     }
 
     /// Puts records back at the front of their partition's queue.
     ///
     /// - Parameter isCounted: Whether their size is still included in the partition's `bytes`.
-    mutating func giveBack(_ records: ConsumedRecords, of number: Int, isCounted: Bool = false) {
-        guard partitions[number]?.isLeaving == false else {
-            if isCounted { free(records.byteCount, of: number) }
+    mutating func requeue(_ records: ConsumedRecords, of fetcherID: Int, isCounted: Bool = false) {
+        guard partitions[fetcherID]?.isRevoked == false else {
+            if isCounted { free(records.byteCount, of: fetcherID) }
             return
         }
-        partitions[number]?.waiting.prepend(records)
-        partitions[number]?.given = records.beginning
+        partitions[fetcherID]?.waiting.prepend(records)
+        partitions[fetcherID]?.delivered = records.beginning
         if !isCounted {
-            partitions[number]?.bytes += records.byteCount
+            partitions[fetcherID]?.bytes += records.byteCount
             bytes += records.byteCount
         }
-        giveTurn(number)
+        markReady(fetcherID)
     }
 
-    func isGiven(_ number: Int) -> Bool { partitions[number]?.isLeaving == false }
+    func isDeliverable(_ fetcherID: Int) -> Bool { partitions[fetcherID]?.isRevoked == false }
 
-    mutating func begin(_ number: Int) { partitions[number]?.underWay += 1 }
+    mutating func beginProcessing(_ fetcherID: Int) { partitions[fetcherID]?.inProgress += 1 }
 
     /// Ends the processing of `count` batches or records.
     ///
     /// - Parameters:
     ///   - position: The partition's new processed position, if it has changed.
     ///   - bytes: The size of the batches that handlers have released.
-    mutating func finish(_ number: Int, at position: ReadPosition?, count: Int, bytes: Int = 0) {
-        guard let partition = partitions[number] else { return }
-        let underWay = partition.underWay - count
-        partitions[number]?.underWay = underWay
+    mutating func finish(_ fetcherID: Int, at position: ReadPosition?, count: Int, bytes: Int = 0) {
+        guard let partition = partitions[fetcherID] else { return }
+        let inProgress = partition.inProgress - count
+        partitions[fetcherID]?.inProgress = inProgress
         if let position {
-            partitions[number]?.finished = position
-            if holder == .handlers { partitions[number]?.given = position }
+            partitions[fetcherID]?.finished = position
+            if currentReader == .handlers { partitions[fetcherID]?.delivered = position }
         }
-        free(bytes, of: number)
-        guard underWay == 0, partition.isLeaving else { return }
-        hasNews = true
-        if numbers[partition.name] != number { partitions[number] = nil }
+        free(bytes, of: fetcherID)
+        guard inProgress == 0, partition.isRevoked else { return }
+        hasChanges = true
+        if fetcherIDs[partition.name] != fetcherID { partitions[fetcherID] = nil }
     }
 
     // MARK: Ready queue
 
-    private mutating func giveTurn(_ number: Int) {
-        guard partitions[number]?.hasTurn == false, isReadable(number) else { return }
-        partitions[number]?.hasTurn = true
-        turns.append(number)
+    private mutating func markReady(_ fetcherID: Int) {
+        guard partitions[fetcherID]?.isQueued == false, isReadable(fetcherID) else { return }
+        partitions[fetcherID]?.isQueued = true
+        readyQueue.append(fetcherID)
     }
 
     /// Whether any records can be delivered.
-    var hasRecords: Bool { turns.contains { isReadable($0) } }
+    var hasRecords: Bool { readyQueue.contains { isReadable($0) } }
 
-    private func isReadable(_ number: Int) -> Bool {
-        guard let partition = partitions[number] else { return false }
-        return !partition.isLeaving && !partition.waiting.isEmpty
+    private func isReadable(_ fetcherID: Int) -> Bool {
+        guard let partition = partitions[fetcherID] else { return false }
+        return !partition.isRevoked && !partition.waiting.isEmpty
             && !paused.contains(partition.name)
     }
 }

@@ -6,7 +6,7 @@ import NIOCore
 ///
 /// Records in the same queue are processed in order. Different queues are processed concurrently.
 struct HandlerSchedule {
-    enum Lane: Hashable, Sendable {
+    enum QueueID: Hashable, Sendable {
         case partition(Int)
         case key(Int, ByteBuffer)
         /// A record without a key has its own queue.
@@ -21,8 +21,8 @@ struct HandlerSchedule {
 
     /// Records of one queue, to be processed in order.
     struct Work: Sendable {
-        var lane: Lane
-        var number: Int
+        var queueID: QueueID
+        var fetcherID: Int
         var items: [Item]
     }
 
@@ -42,18 +42,18 @@ struct HandlerSchedule {
         var finished: Offset?
     }
 
-    private let order: HandlingOrder
+    private let order: ProcessingOrder
     private var partitions: [Int: Partition] = [:]
     /// The revoked partitions, whose last handlers may still be running.
-    private var gone: Set<Int> = []
-    private var lanes: [Lane: Deque<Item>] = [:]
-    private var running: Set<Lane> = []
+    private var revoked: Set<Int> = []
+    private var queues: [QueueID: Deque<Item>] = [:]
+    private var running: Set<QueueID> = []
     /// The queues that have records and no running handler.
-    private var ready: Deque<Lane> = []
+    private var ready: Deque<QueueID> = []
 
     private static let maxItems = 100
 
-    init(order: HandlingOrder) {
+    init(order: ProcessingOrder) {
         self.order = order
     }
 
@@ -61,104 +61,104 @@ struct HandlerSchedule {
     ///
     /// - Throws: `CORRUPT_MESSAGE`.
     mutating func add(
-        _ batch: ConsumedRecords, of number: Int
+        _ batch: ConsumedRecords, of fetcherID: Int
     ) throws(MillraceError) -> Progress {
-        guard !gone.contains(number) else { return Progress() }
+        guard !revoked.contains(fetcherID) else { return Progress() }
         let records = try batch.all()
-        var partition = partitions.removeValue(forKey: number) ?? Partition()
+        var partition = partitions.removeValue(forKey: fetcherID) ?? Partition()
         partition.batches.append(batch)
         for record in records {
             let index = partition.firstIndex + partition.steps.count
             let position = ReadPosition(
                 offset: Offset(record.offset + 1), epoch: LeaderEpoch(record.leaderEpoch))
             partition.steps.append((position, false, false))
-            add(Item(record: record, index: index), to: lane(of: record, index, number))
+            add(Item(record: record, index: index), to: queueID(of: record, index, fetcherID))
         }
         partition.steps.append((batch.end, true, true))
-        partitions[number] = partition
-        return advance(number)
+        partitions[fetcherID] = partition
+        return advance(fetcherID)
     }
 
-    private func lane(of record: ConsumedRecord, _ index: Int, _ number: Int) -> Lane {
+    private func queueID(of record: ConsumedRecord, _ index: Int, _ fetcherID: Int) -> QueueID {
         switch order {
-        case .partition: .partition(number)
-        case .key: record.key.map { .key(number, $0) } ?? .record(number, index)
+        case .partition: .partition(fetcherID)
+        case .key: record.key.map { .key(fetcherID, $0) } ?? .record(fetcherID, index)
         }
     }
 
-    private mutating func add(_ item: Item, to lane: Lane) {
-        if lanes[lane] == nil, !running.contains(lane) { ready.append(lane) }
-        lanes[lane, default: []].append(item)
+    private mutating func add(_ item: Item, to queueID: QueueID) {
+        if queues[queueID] == nil, !running.contains(queueID) { ready.append(queueID) }
+        queues[queueID, default: []].append(item)
     }
 
     /// Returns records that can be processed now.
     mutating func next() -> Work? {
-        while let lane = ready.popFirst() {
-            guard var waiting = lanes.removeValue(forKey: lane) else { continue }
+        while let queueID = ready.popFirst() {
+            guard var waiting = queues.removeValue(forKey: queueID) else { continue }
             let items = Array(waiting.prefix(Self.maxItems))
             waiting.removeFirst(items.count)
-            if !waiting.isEmpty { lanes[lane] = waiting }
-            running.insert(lane)
-            return Work(lane: lane, number: lane.number, items: items)
+            if !waiting.isEmpty { queues[queueID] = waiting }
+            running.insert(queueID)
+            return Work(queueID: queueID, fetcherID: queueID.fetcherID, items: items)
         }
         return nil
     }
 
     /// Marks the first `count` records of `work` as processed and requeues the rest.
     mutating func finish(_ work: Work, count: Int) -> Progress {
-        running.remove(work.lane)
-        guard let firstIndex = partitions[work.number]?.firstIndex else { return Progress() }
+        running.remove(work.queueID)
+        guard let firstIndex = partitions[work.fetcherID]?.firstIndex else { return Progress() }
         for item in work.items.prefix(count) {
-            partitions[work.number]?.steps[item.index - firstIndex].isDone = true
+            partitions[work.fetcherID]?.steps[item.index - firstIndex].isDone = true
         }
-        let progress = advance(work.number)
-        guard !gone.contains(work.number) else {
-            forgetIfIdle(work.number)
+        let progress = advance(work.fetcherID)
+        guard !revoked.contains(work.fetcherID) else {
+            removeIfIdle(work.fetcherID)
             return progress
         }
         let rest = work.items.dropFirst(count)
-        if !rest.isEmpty { lanes[work.lane, default: []].prepend(contentsOf: rest) }
-        if lanes[work.lane] != nil { ready.append(work.lane) }
+        if !rest.isEmpty { queues[work.queueID, default: []].prepend(contentsOf: rest) }
+        if queues[work.queueID] != nil { ready.append(work.queueID) }
         return progress
     }
 
-    private mutating func advance(_ number: Int) -> Progress {
+    private mutating func advance(_ fetcherID: Int) -> Progress {
         var progress = Progress()
-        while let step = partitions[number]?.steps.first, step.isDone {
-            partitions[number]?.steps.removeFirst()
-            partitions[number]?.firstIndex += 1
-            partitions[number]?.finished = step.position.offset
+        while let step = partitions[fetcherID]?.steps.first, step.isDone {
+            partitions[fetcherID]?.steps.removeFirst()
+            partitions[fetcherID]?.firstIndex += 1
+            partitions[fetcherID]?.finished = step.position.offset
             progress.position = step.position
             if step.isEnd {
-                progress.bytes += partitions[number]?.batches.popFirst()?.byteCount ?? 0
+                progress.bytes += partitions[fetcherID]?.batches.popFirst()?.byteCount ?? 0
             }
         }
         return progress
     }
 
     /// Stops scheduling a partition, while the results of its running handlers still count.
-    mutating func drop(_ number: Int) {
-        gone.insert(number)
-        for lane in lanes.keys where lane.number == number { lanes[lane] = nil }
-        forgetIfIdle(number)
+    mutating func drop(_ fetcherID: Int) {
+        revoked.insert(fetcherID)
+        for queueID in queues.keys where queueID.fetcherID == fetcherID { queues[queueID] = nil }
+        removeIfIdle(fetcherID)
     }
 
-    private mutating func forgetIfIdle(_ number: Int) {
-        if !running.contains(where: { $0.number == number }) { partitions[number] = nil }
+    private mutating func removeIfIdle(_ fetcherID: Int) {
+        if !running.contains(where: { $0.fetcherID == fetcherID }) { partitions[fetcherID] = nil }
     }
 
     /// The unprocessed records of each partition, in order.
     var unfinished: [(number: Int, batches: [ConsumedRecords])] {
-        partitions.sorted { $0.key < $1.key }.map { number, partition in
-            (number, partition.batches.map { $0.from(partition.finished ?? 0) })
+        partitions.sorted { $0.key < $1.key }.map { fetcherID, partition in
+            (fetcherID, partition.batches.map { $0.from(partition.finished ?? 0) })
         }
     }
 }
 
-extension HandlerSchedule.Lane {
-    var number: Int {
+extension HandlerSchedule.QueueID {
+    var fetcherID: Int {
         switch self {
-        case .partition(let number), .key(let number, _), .record(let number, _): number
+        case .partition(let fetcherID), .key(let fetcherID, _), .record(let fetcherID, _): fetcherID
         }
     }
 }

@@ -2,7 +2,6 @@ import DataProtos
 import Essentials
 import NIOCore
 import RPC
-import Records
 
 /// Prefetches one partition, with one request in flight at a time.
 ///
@@ -12,9 +11,9 @@ final class PartitionFetcher: @unchecked Sendable {
 
     enum Phase {
         /// Not started yet, or between steps.
-        case deciding
+        case idle
         /// A request to the leader or a follower is in flight.
-        case asking(CallToken, RPCClient, since: NIODeadline, replica: NodeID?)
+        case requesting(CallToken, RPCClient, since: NIODeadline, replica: NodeID?)
         /// Backing off after a failure.
         case waiting(Scheduled<Void>)
         /// Waiting for a metadata refresh.
@@ -24,7 +23,7 @@ final class PartitionFetcher: @unchecked Sendable {
         case ended
     }
 
-    let number: Int
+    let id: Int
     let assignment: ConsumerAssignment
     let core: ClientCore
     let buffer: ConsumerBuffer
@@ -32,51 +31,51 @@ final class PartitionFetcher: @unchecked Sendable {
     let isInGroup: Bool
     let ended: (MillraceError?) -> Void
 
-    var phase = Phase.deciding
+    var phase = Phase.idle
     /// Incremented with each phase, so that callbacks of earlier phases are ignored.
     var phaseNumber = 0
 
     /// The next offset to fetch; `nil` until the start position is resolved.
     var position: Offset?
     /// The leader epoch of the last record before `position`, if known.
-    var lastReadEpoch: LeaderEpoch?
+    var lastFetchedEpoch: LeaderEpoch?
     /// The end offset for `stopsAtEnd`; `nil` until it is resolved.
     var end: (offset: Offset, isConfirmed: Bool)?
 
     /// The leader at the time of the last request.
     var leader: (address: BrokerAddress, epoch: LeaderEpoch)?
-    var route: ReplicaRoute
+    var router: ReadReplicaRouter
     /// The largest high watermark from any replica.
     var highWatermark: Offset = 0
     /// Whether a fetch has succeeded.
-    var knowsEnd = false
+    var hasHighWatermark = false
     /// Whether the leader's last response reported that it has lost contact with the controller.
-    var isLeaderUnconfirmed = false
+    var isLeaderStale = false
     /// When records last arrived, or fetching started.
-    var lastNewsAt: NIODeadline
+    var lastRecordsAt: NIODeadline
 
     /// The number of failures since the last success, and the time of the first.
     var failures: (count: Int, since: NIODeadline)?
     /// When brokers first reported the topic or the partition as unknown.
     var unknownSince: NIODeadline?
-    var outOfRangeAnswers = 0
-    var corruptAnswers = 0
+    var outOfRangeCount = 0
+    var corruptResponseCount = 0
 
     init(
-        number: Int, assignment: ConsumerAssignment, epoch: LeaderEpoch?, core: ClientCore,
+        id: Int, assignment: ConsumerAssignment, epoch: LeaderEpoch?, core: ClientCore,
         buffer: ConsumerBuffer, configuration: ConsumerConfiguration, isInGroup: Bool,
         ended: @escaping (MillraceError?) -> Void
     ) {
-        self.number = number
+        self.id = id
         self.assignment = assignment
         self.core = core
         self.buffer = buffer
         self.configuration = configuration
         self.isInGroup = isInGroup
         self.ended = ended
-        lastReadEpoch = epoch
-        lastNewsAt = core.now
-        route = ReplicaRoute(configuration)
+        lastFetchedEpoch = epoch
+        lastRecordsAt = core.now
+        router = ReadReplicaRouter(configuration)
     }
 
     var name: String { "\(assignment.topic)-\(assignment.partition)" }
@@ -85,8 +84,8 @@ final class PartitionFetcher: @unchecked Sendable {
 
     func start() {
         // The consumer may have ended while its other fetchers were being started.
-        guard case .deciding = phase else { return }
-        proceed()
+        guard case .idle = phase else { return }
+        advance()
     }
 
     func stop() {
@@ -97,63 +96,64 @@ final class PartitionFetcher: @unchecked Sendable {
     /// Resumes fetching after buffer space was freed.
     func resume() {
         guard case .paused = phase else { return }
-        lastNewsAt = core.now
-        proceed()
+        lastRecordsAt = core.now
+        advance()
     }
 
     /// Returns a reason to suspect that the leader has been replaced, if any.
-    func leaderDoubt(now: NIODeadline) -> LeaderDoubt? {
+    func leaderSuspicion(now: NIODeadline) -> LeaderSuspicion? {
         switch phase {
         case .paused, .ended:
             return nil
-        case .asking(_, let connection, let since, .none)
-        where isSilent(connection, since: since, for: LeaderWatch.patience, now: now):
-            return .cutOff
-        case .deciding, .asking, .waiting, .refreshing:
-            if isLeaderUnconfirmed { return .cutOff }
-            return lastNewsAt < now - LeaderWatch.quietTime ? .quiet : nil
+        case .requesting(_, let connection, let since, .none)
+        where isUnresponsive(
+            connection, since: since, for: StaleLeaderDetector.responseTimeout, now: now):
+            return .unreachable
+        case .idle, .requesting, .waiting, .refreshing:
+            if isLeaderStale { return .unreachable }
+            return lastRecordsAt < now - StaleLeaderDetector.idleThreshold ? .idle : nil
         }
     }
 
     /// Returns whether the response to a request sent at `since`, or to a ping, is overdue.
-    func isSilent(
-        _ connection: RPCClient, since: NIODeadline, for patience: TimeAmount, now: NIODeadline
+    func isUnresponsive(
+        _ connection: RPCClient, since: NIODeadline, for timeout: TimeAmount, now: NIODeadline
     ) -> Bool {
-        let longestWait = max(configuration.maxWait, Self.replicaPatience)
-        return since < now - .init(longestWait) - LeaderWatch.patience
-            || connection.silentSince.map { max(since, $0) < now - patience } ?? false
+        let longestWait = max(configuration.maxWait, Self.minFollowerWait)
+        return since < now - .init(longestWait) - StaleLeaderDetector.responseTimeout
+            || connection.silentSince.map { max(since, $0) < now - timeout } ?? false
     }
 
     /// Pings the broker as needed, and falls back to the leader if a follower is unresponsive.
-    func timePassed(now: NIODeadline) {
-        guard case .asking(_, let connection, let since, let replica) = phase else { return }
-        if let interval = ContactPace.interval(afterQuiet: now - lastNewsAt) {
+    func tick(now: NIODeadline) {
+        guard case .requesting(_, let connection, let since, let replica) = phase else { return }
+        if let interval = KeepAlivePolicy.interval(afterIdle: now - lastRecordsAt) {
             connection.confirmContact(within: .init(interval))
         }
         guard let replica else { return }
-        let patience = ContactPace.patience(usualDelay: connection.contactDelay)
-        if isSilent(connection, since: since, for: patience, now: now) {
+        let timeout = KeepAlivePolicy.replicaTimeout(roundTripTime: connection.contactDelay)
+        if isUnresponsive(connection, since: since, for: timeout, now: now) {
             endPhase()
-            leave(replica)
+            fallBackToLeader(from: replica)
         }
     }
 
     /// Switches to a newer leader immediately, and away from a follower that has left the ISR.
     func metadataChanged() {
         let partition = core.metadata.partition(assignment.partition, of: assignment.topic)
-        if case .asking(_, _, _, let replica?) = phase, !route.isInSync(partition) {
+        if case .requesting(_, _, _, let replica?) = phase, !router.isInSync(partition) {
             endPhase()
-            return leave(replica)
+            return fallBackToLeader(from: replica)
         }
         guard
             let newest = core.metadata.leader(of: assignment.partition, in: assignment.topic),
             newest.epoch > leader?.epoch ?? .none
         else { return }
         switch phase {
-        case .asking, .waiting:
+        case .requesting, .waiting:
             endPhase()
-            proceed()
-        case .deciding, .refreshing, .paused, .ended:
+            advance()
+        case .idle, .refreshing, .paused, .ended:
             break
         }
     }
@@ -164,12 +164,12 @@ final class PartitionFetcher: @unchecked Sendable {
     @discardableResult
     func endPhase() -> Int {
         let last = phase
-        phase = .deciding
+        phase = .idle
         phaseNumber += 1
         switch last {
-        case .asking(let call, _, _, _): call.cancel()
+        case .requesting(let call, _, _, _): call.cancel()
         case .waiting(let timer): timer.cancel()
-        case .deciding, .refreshing, .paused, .ended: break
+        case .idle, .refreshing, .paused, .ended: break
         }
         return phaseNumber
     }
@@ -184,29 +184,29 @@ final class PartitionFetcher: @unchecked Sendable {
     }
 
     /// Resolves any missing offset, or else fetches.
-    func proceed() {
+    func advance() {
         guard let position else {
             // Resolve the log start offset as late as possible, because it may advance.
-            if assignment.start == .earliest, !hasRoom() { return }
-            return lookUp(assignment.start) { start in
+            if assignment.start == .earliest, !checkBufferSpace() { return }
+            return resolveOffset(assignment.start) { start in
                 self.position = start
-                let position = ReadPosition(offset: start, epoch: self.lastReadEpoch)
-                self.buffer.withProgress { $0.started(self.number, at: position) }
-                self.proceed()
+                let position = ReadPosition(offset: start, epoch: self.lastFetchedEpoch)
+                self.buffer.withProgress { $0.started(self.id, at: position) }
+                self.advance()
             }
         }
         guard configuration.stopsAtEnd else { return fetch(from: position) }
         guard let end else {
             if let offset = assignment.readAtLeast {
                 self.end = (Offset(offset) + 1, true)
-                return proceed()
+                return advance()
             }
-            return lookUp(.latest) { end in
+            return resolveOffset(.latest) { end in
                 // A position beyond the end does not count as finished; the fetch will report the error.
                 self.end =
-                    self.isLeaderUnconfirmed
+                    self.isLeaderStale
                     ? (end, false) : (position > end ? .max : end, true)
-                self.proceed()
+                self.advance()
             }
         }
         if position < end.offset {
@@ -222,24 +222,26 @@ final class PartitionFetcher: @unchecked Sendable {
     func confirmEnd() {
         end = nil
         // A leader with controller contact has responded since, so resolve the end again.
-        guard isLeaderUnconfirmed else { return proceed() }
-        if let leader { core.doubt(leader.address) }
+        guard isLeaderStale else { return advance() }
+        if let leader { core.markSuspect(leader.address) }
         refresh { [core] in
             let known = core.metadata.partition(
                 self.assignment.partition, of: self.assignment.topic)
-            if let known, known.leaderEpoch > self.leader?.epoch ?? .none { return self.proceed() }
-            switch core.lastRound.verdict(amongst: core.metadata.brokers.values) {
+            if let known, known.leaderEpoch > self.leader?.epoch ?? .none { return self.advance() }
+            switch core.lastRound.endOffsetDecision(among: core.metadata.brokers.values) {
             case .agreed:
-                self.buffer.noteUnconfirmedEnd()
+                self.buffer.markEndUnconfirmed()
                 self.finish(nil)
-            case .undecided(let silent):
-                self.failed(self.unconfirmedEnd(silent), pausing: LeaderWatch.cutOffBackoff)
+            case .undecided(let unreachable):
+                self.failed(
+                    self.unconfirmedEnd(unreachable),
+                    retryingWith: StaleLeaderDetector.unreachableBackoff)
             }
         }
     }
 
-    func unconfirmedEnd(_ silent: [BrokerAddress]) -> Failure {
-        let others = silent.map(\.description).sorted().joined(separator: ", ")
+    func unconfirmedEnd(_ unreachable: [BrokerAddress]) -> Failure {
+        let others = unreachable.map(\.description).sorted().joined(separator: ", ")
         let leader = leader?.address.description ?? "none"
         return Failure(
             .leaderNotAvailable,
@@ -254,7 +256,7 @@ final class PartitionFetcher: @unchecked Sendable {
     /// Resolves a position to an offset at the leader.
     ///
     /// - Parameter end: The offset to use if no record is at or after the timestamp.
-    func lookUp(
+    func resolveOffset(
         _ position: StartPosition, orElse end: Offset? = nil,
         _ found: @escaping @Sendable (Offset) -> Void
     ) {
@@ -268,99 +270,99 @@ final class PartitionFetcher: @unchecked Sendable {
         case .timestamp(let time): request.timestamp = time
         case .offset(let offset): return found(Offset(offset))
         }
-        ask(MethodPath.listOffsets, timeout: core.configuration.requestTimeout) {
+        send(MethodPath.listOffsets, timeout: core.configuration.requestTimeout) {
             epoch throws(Failure) in
             request.currentLeaderEpoch = epoch.rawValue
             return try ByteBuffer.encoding(request)
         } onResponse: { bytes throws(Failure) in
-            let answer = try bytes.decoding(WireListOffsetsResponse.self)
-            self.isLeaderUnconfirmed = answer.unconfirmedMs > 0
-            if !self.isLeaderUnconfirmed { self.failures = nil }
-            if let offset = answer.hasOffset ? Offset(answer.offset) : end {
+            let response = try bytes.decoding(WireListOffsetsResponse.self)
+            self.isLeaderStale = response.stalenessMs > 0
+            if !self.isLeaderStale { self.failures = nil }
+            if let offset = response.hasOffset ? Offset(response.offset) : end {
                 found(offset)
             } else {
                 // No record is that recent, so start at the end. A match may be appended before the end is known, so
                 // repeat the timestamp lookup afterwards.
-                self.lookUp(.latest) { self.lookUp(position, orElse: $0, found) }
+                self.resolveOffset(.latest) { self.resolveOffset(position, orElse: $0, found) }
             }
         }
     }
 
     /// Returns whether the buffer has space, and otherwise pauses until `resume`.
-    func hasRoom() -> Bool {
-        if buffer.withProgress({ $0.hasRoom(number) }) { return true }
+    func checkBufferSpace() -> Bool {
+        if buffer.withProgress({ $0.hasSpace(id) }) { return true }
         endPhase()
         phase = .paused
         return false
     }
 
     func fetch(from position: Offset) {
-        guard hasRoom() else { return }
-        let step = nextStep()
+        guard checkBufferSpace() else { return }
+        let step = nextTarget()
         var request = WireFetchRequest()
         request.topic = assignment.topic
         request.partition = assignment.partition
         request.offset = position.rawValue
-        if let lastReadEpoch { request.lastReadEpoch = lastReadEpoch.rawValue }
+        if let lastFetchedEpoch { request.lastFetchedEpoch = lastFetchedEpoch.rawValue }
         request.minBytes = 1
         request.maxBytes = Int32(clamping: configuration.fetchBytes)
         // The first fetch does not wait, so that the lag is known early.
-        var wait = knowsEnd ? configuration.maxWait : .zero
+        var wait = hasHighWatermark ? configuration.maxWait : .zero
         var replica: NodeID?
         switch step {
-        case .leader(let asks):
-            if asks { request.rack = configuration.rack ?? "" }
+        case .leader(let sendsRack):
+            if sendsRack { request.rack = configuration.rack ?? "" }
         case .replica(let broker):
             replica = broker
             request.fromReplica = true
             // A follower's high watermark may briefly trail the position that was reached on another replica.
-            wait = max(wait, Self.replicaPatience)
+            wait = max(wait, Self.minFollowerWait)
         }
         if let offset = assignment.readAtLeast, position.rawValue <= offset {
             request.minHighWatermark = offset + 1
-            wait = max(wait, Self.replicaPatience)
+            wait = max(wait, Self.minFollowerWait)
         }
         request.maxWaitMs = Int32(clamping: wait.milliseconds)
         if configuration.isolation == .readCommitted { request.isolation = .readCommitted }
-        ask(FetchAnswer.path, at: replica, timeout: wait + .seconds(10)) {
+        send(FetchResponseView.path, at: replica, timeout: wait + .seconds(10)) {
             epoch throws(Failure) in
             request.currentLeaderEpoch = epoch.rawValue
             return try ByteBuffer.encoding(request)
         } onResponse: { bytes throws(Failure) in
             try self.fetched(bytes, from: position, by: step)
-            self.proceed()
+            self.advance()
         }
     }
 
     /// The time that a follower is given to learn the leader's high watermark.
-    static let replicaPatience = Duration.seconds(1)
+    static let minFollowerWait = Duration.seconds(1)
 
-    func nextStep() -> ReplicaRoute.Step {
+    func nextTarget() -> ReadReplicaRouter.Target {
         let metadata = core.metadata
         guard let known = metadata.partition(assignment.partition, of: assignment.topic) else {
-            return .leader(asks: false)
+            return .leader(sendsRack: false)
         }
-        return route.next(
+        return router.next(
             for: assignment.topicPartition, known, now: core.now, racks: metadata.racks
         ) { broker in metadata.brokers[broker].flatMap { core.latency(to: $0) } }
     }
 
     /// Continues at the leader, from the same position, after a follower has failed.
-    func leave(_ replica: NodeID, because error: Failure? = nil) {
-        route.refused(by: replica, now: core.now)
+    func fallBackToLeader(from replica: NodeID, because error: Failure? = nil) {
+        router.recordFailure(of: replica, now: core.now)
         if error?.isConnectionFailure ?? true, let address = core.metadata.brokers[replica] {
-            core.doubt(address)
+            core.markSuspect(address)
         }
         // The failure may be due to a leader change, which the error or the metadata reveals.
         if let error {
-            _ = core.learnsLeader(from: error, of: assignment.partition, in: assignment.topic)
+            _ = core.updateLeader(from: error, of: assignment.partition, in: assignment.topic)
         }
         core.refresh { _ in }
-        proceed()
+        advance()
     }
 
     /// Sends a request to the leader or to `replica`, and calls `onResponse` unless the phase has changed.
-    func ask(
+    func send(
         _ path: String, at replica: NodeID? = nil, timeout: Duration,
         request: (LeaderEpoch) throws(Failure) -> ByteBuffer,
         onResponse: @escaping @Sendable (ByteBuffer) throws(Failure) -> Void
@@ -377,23 +379,23 @@ final class PartitionFetcher: @unchecked Sendable {
             let connection = core.connection(to: address)
             let call = connection.unary(path, [bytes], timeout: timeout) { [core] result in
                 guard self.phaseNumber == number else { return }
-                self.phase = .deciding
+                self.phase = .idle
                 do throws(Failure) {
-                    let answer = try result.get()
+                    let response = try result.get()
                     self.unknownSince = nil
-                    try onResponse(answer)
+                    try onResponse(response)
                 } catch {
-                    if let replica { return self.leave(replica, because: error) }
-                    if error.isConnectionFailure { core.doubt(leader.address) }
-                    if core.learnsLeader(
+                    if let replica { return self.fallBackToLeader(from: replica, because: error) }
+                    if error.isConnectionFailure { core.markSuspect(leader.address) }
+                    if core.updateLeader(
                         from: error, of: self.assignment.partition, in: self.assignment.topic)
                     {
-                        return self.proceed()
+                        return self.advance()
                     }
                     self.failed(error)
                 }
             }
-            phase = .asking(call, connection, since: core.now, replica: replica)
+            phase = .requesting(call, connection, since: core.now, replica: replica)
         } catch {
             failed(error)
         }

@@ -5,7 +5,7 @@
 /// to the leader and retries the follower later.
 public protocol ReplicaSelector: Sendable {
     /// Whether a consumer with a rack requests `PartitionView.preferredReadReplica` from the leader.
-    var asksLeaders: Bool { get }
+    var usesPreferredReadReplica: Bool { get }
 
     /// Whether `PartitionView.Replica.latency` is measured, which needs a connection to each replica's broker.
     var measuresLatency: Bool { get }
@@ -13,16 +13,16 @@ public protocol ReplicaSelector: Sendable {
     /// Returns the id of a broker in `partition.replicas`, or `nil` for the leader.
     ///
     /// This is called about once per second while the partition is being fetched, and must not block.
-    func replica(for partition: ReadablePartition) -> Int32?
+    func replica(for partition: PartitionView) -> Int32?
 }
 
 extension ReplicaSelector {
-    public var asksLeaders: Bool { false }
+    public var usesPreferredReadReplica: Bool { false }
     public var measuresLatency: Bool { false }
 }
 
 /// The input of a `ReplicaSelector`.
-public struct ReadablePartition: Sendable, Hashable {
+public struct PartitionView: Sendable, Hashable {
     public struct Replica: Sendable, Hashable {
         public var broker: Int32
         public var rack: String?
@@ -50,18 +50,18 @@ public struct ReadablePartition: Sendable, Hashable {
     /// The broker that the consumer currently fetches from.
     public var current: Int32
     /// The broker that the leader recommends, according to its `replica.selector` setting.
-    public var suggestion: Int32?
+    public var preferredReadReplica: Int32?
 
     public init(
         topic: String, partition: Int32, rack: String?, replicas: [Replica], current: Int32,
-        suggestion: Int32?
+        preferredReadReplica: Int32?
     ) {
         self.topic = topic
         self.partition = partition
         self.rack = rack
         self.replicas = replicas
         self.current = current
-        self.suggestion = suggestion
+        self.preferredReadReplica = preferredReadReplica
     }
 }
 
@@ -69,16 +69,16 @@ public struct ReadablePartition: Sendable, Hashable {
 public struct LeaderSelector: ReplicaSelector {
     public init() {}
 
-    public func replica(for partition: ReadablePartition) -> Int32? { nil }
+    public func replica(for partition: PartitionView) -> Int32? { nil }
 }
 
 /// Fetches from the leader's preferred read replica, which is usually in the consumer's rack.
 public struct PreferredReplicaSelector: ReplicaSelector {
     public init() {}
 
-    public var asksLeaders: Bool { true }
+    public var usesPreferredReadReplica: Bool { true }
 
-    public func replica(for partition: ReadablePartition) -> Int32? { partition.suggestion }
+    public func replica(for partition: PartitionView) -> Int32? { partition.preferredReadReplica }
 }
 
 /// Fetches from the preferred read replica or the consumer's rack, unless that replica is much slower than another.
@@ -90,23 +90,23 @@ public struct AdaptiveReplicaSelector: ReplicaSelector {
 
     public init(tolerance: Duration = .milliseconds(20)) { self.tolerance = tolerance }
 
-    public var asksLeaders: Bool { true }
+    public var usesPreferredReadReplica: Bool { true }
     public var measuresLatency: Bool { true }
 
-    public func replica(for partition: ReadablePartition) -> Int32? {
-        let quickest = partition.replicas.compactMap(\.latency).min()
-        func isSlow(_ replica: ReadablePartition.Replica) -> Bool {
-            guard let quickest, let latency = replica.latency else { return false }
-            return latency > quickest * 3 && latency > quickest + tolerance
+    public func replica(for partition: PartitionView) -> Int32? {
+        let fastest = partition.replicas.compactMap(\.latency).min()
+        func isSlow(_ replica: PartitionView.Replica) -> Bool {
+            guard let fastest, let latency = replica.latency else { return false }
+            return latency > fastest * 3 && latency > fastest + tolerance
         }
         // Prefer the leader's recommendation, then the same rack, then the current replica. Ties go to the leader,
         // which has each record first.
-        func rank(_ replica: ReadablePartition.Replica) -> Int {
-            if replica.broker == partition.suggestion { return 0 }
-            let follows = replica.isLeader ? 0 : 1
-            if let rack = partition.rack, replica.rack == rack { return 1 + follows }
+        func rank(_ replica: PartitionView.Replica) -> Int {
+            if replica.broker == partition.preferredReadReplica { return 0 }
+            let followerPenalty = replica.isLeader ? 0 : 1
+            if let rack = partition.rack, replica.rack == rack { return 1 + followerPenalty }
             if replica.broker == partition.current { return 3 }
-            return 4 + follows
+            return 4 + followerPenalty
         }
         return partition.replicas.filter { !isSlow($0) }.min { rank($0) < rank($1) }?.broker
     }

@@ -9,11 +9,11 @@ import NIOCore
 final class GroupMembership: ClientObserver, @unchecked Sendable {
     // Sendable: all mutable state is confined to the client's event loop.
 
-    private enum Stay {
+    private enum State {
         case member
         /// Waiting for all partitions to be released.
         case leaving
-        case parting
+        case awaitingLeaveResponse
         case left
     }
 
@@ -21,7 +21,7 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
     let buffer: ConsumerBuffer
     let configuration: ConsumerConfiguration
     let group: String
-    let link: CoordinatorLink
+    let coordinator: CoordinatorConnection
     private let fetchers: ConsumerFetchers
     private weak var consumer: Consumer?
 
@@ -32,23 +32,23 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
     private var topicPattern: String
     private var hasNewSubscription = false
 
-    private var stay = Stay.member
+    private var state = State.member
     private var leaveWaiters: [@Sendable () -> Void] = []
     private var partitions = MemberPartitions()
     /// The start positions that the application has chosen for newly assigned partitions.
     private var seeks: [TopicPartition: StartPosition] = [:]
-    private var isStepping = false
-    private var isConfirming = false
+    private var isReconciling = false
+    private var isUpdateInFlight = false
     private var expiry: Scheduled<Void>?
     /// When the coordinator may fence the member for not acknowledging a revocation.
     private var fencedAt: NIODeadline?
     private var timers: [RepeatedTask] = []
     /// Whether the member has left because it exceeded `maxPollInterval`, and rejoins at the next read.
-    private var isAway = false
+    private var isPollOverdue = false
 
-    var commits = OffsetCommits()
+    var commits = OffsetCommitQueue()
     /// The partitions that were lost with delivered but uncommitted records.
-    private var lostWork: Set<TopicPartition> = []
+    private var lostUncommitted: Set<TopicPartition> = []
     private var isCommitting = false
 
     private static let lastCommitTimeout = TimeAmount.seconds(5)
@@ -64,33 +64,33 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
         self.topics = topics
         self.topicPattern = topicPattern
         self.configuration = configuration
-        link = CoordinatorLink(
+        coordinator = CoordinatorConnection(
             core: core, group: group, sessionTimeout: configuration.sessionTimeout)
     }
 
     /// Joins the group; must be called once, on the event loop.
     func start(for consumer: Consumer?) {
         self.consumer = consumer
-        link.delegate = self
-        fetchers.onNews = { [weak self] in self?.readerMoved() }
+        coordinator.delegate = self
+        fetchers.onProgress = { [weak self] in self?.processingAdvanced() }
         fetchers.onFailure = { [weak self] in self?.leave() }
         fetchers.start()
         core.observe(self)
-        guard case .member = stay else { return }
+        guard case .member = state else { return }
         if let interval = configuration.autoCommitInterval {
-            every(interval) { $0.commitInTurn() }
+            every(interval) { $0.autoCommit() }
         }
         if let limit = configuration.maxPollInterval {
-            every(limit / 4) { $0.checkReader(limit: limit) }
+            every(limit / 4) { $0.checkPollInterval(limit: limit) }
         }
-        link.open()
+        coordinator.open()
     }
 
     /// Commits the processed records, unless the previous auto-commit is still pending.
-    private func commitInTurn() {
+    private func autoCommit() {
         guard !isCommitting else { return }
         isCommitting = true
-        commitFinished { self.isCommitting = false }
+        commitProcessed { self.isCommitting = false }
     }
 
     private func every(_ interval: Duration, _ body: @escaping @Sendable (GroupMembership) -> Void)
@@ -101,7 +101,7 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
             ) { [weak self] _ in if let self { body(self) } })
     }
 
-    var hasLeft: Bool { if case .left = stay { true } else { false } }
+    var hasLeft: Bool { if case .left = state { true } else { false } }
 
     // MARK: Application requests
 
@@ -109,12 +109,12 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
         self.topics = topics
         self.topicPattern = topicPattern
         hasNewSubscription = true
-        confirm()
+        sendMemberUpdate()
     }
 
     /// Moves a partition's position to `start`, or returns false if it is not assigned.
     func seek(_ name: TopicPartition, to start: StartPosition) -> Bool {
-        if partitions.isArriving(name) {
+        if partitions.isAssigning(name) {
             seeks[name] = start
             return true
         }
@@ -125,31 +125,31 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
     func leave(_ done: @escaping @Sendable () -> Void = {}) {
         if hasLeft { return done() }
         leaveWaiters.append(done)
-        guard case .member = stay else { return }
-        stay = .leaving
+        guard case .member = state else { return }
+        state = .leaving
         assign([:], since: core.now)
         buffer.end()
-        proceed()
+        reconcile()
     }
 
     /// Leaves the group after all partitions have been released.
-    private func part() {
-        stay = .parting
+    private func sendLeave() {
+        state = .awaitingLeaveResponse
         // A static member only disconnects, so that its partitions stay reserved.
         if configuration.instanceID != nil { return end() }
-        link.leave(memberID) { self.end() }
+        coordinator.leave(memberID) { self.end() }
     }
 
     private func end() {
         if hasLeft { return }
-        stay = .left
+        state = .left
         core.stopObserving(self)
-        link.close()
+        coordinator.close()
         fetchers.stop()
         expiry?.cancel()
         for timer in timers { timer.cancel() }
         timers = []
-        for outcome in commits.end(.closed) { outcome.tell() }
+        for outcome in commits.end(.closed) { outcome.complete() }
         let waiters = leaveWaiters
         leaveWaiters = []
         for waiter in waiters { waiter() }
@@ -166,10 +166,10 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
     ) {
         let change = partitions.assign(
             assigned, until: time + .init(configuration.rebalanceTimeout * 2 / 3))
-        if !change.leaving.isEmpty, fencedAt == nil, case .member = stay {
+        if !change.leaving.isEmpty, fencedAt == nil, case .member = state {
             fencedAt = time + .init(configuration.rebalanceTimeout * 5 / 6)
         }
-        fetchers.leave(change.leaving)
+        fetchers.revoke(change.leaving)
         drop(change.lost)
         scheduleExpiry()
     }
@@ -184,7 +184,7 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
     private func expire() {
         guard !hasLeft else { return }
         if let fencedAt, fencedAt <= core.now {
-            return link.rejoin(
+            return coordinator.rejoin(
                 because: MillraceError(
                     .fencedMemberEpoch,
                     "the revocation was not acknowledged to the coordinator of group '\(group)'"
@@ -192,94 +192,96 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
         }
         drop(partitions.expire(now: core.now))
         scheduleExpiry()
-        proceed()
+        reconcile()
     }
 
     /// Discards partitions that another member may already own, and fails their pending commits.
     private func drop(_ names: [TopicPartition]) {
         guard !names.isEmpty else { return }
         lose(names)
-        for outcome in commits.drop(names, Self.loss(of: names)) { outcome.tell() }
+        for outcome in commits.drop(names, Self.partitionsLostError(for: names)) {
+            outcome.complete()
+        }
     }
 
     private func lose(_ names: [TopicPartition]) {
-        let given = buffer.withProgress { $0.given(of: names) }
-        lostWork.formUnion(commits.news(in: given).map(\.topicPartition))
+        let delivered = buffer.withProgress { $0.delivered(of: names) }
+        lostUncommitted.formUnion(commits.changed(in: delivered).map(\.topicPartition))
         fetchers.remove(names)
     }
 
-    func takeLostWork() -> Set<TopicPartition> {
-        defer { lostWork = [] }
-        return lostWork
+    func takeLostUncommitted() -> Set<TopicPartition> {
+        defer { lostUncommitted = [] }
+        return lostUncommitted
     }
 
     /// Returns whether the offset predates the current assignment of its partition.
     func isOutdated(_ offset: GroupOffset) -> Bool {
         let name = offset.topicPartition
-        let awaited = seeks[name] == nil ? partitions.awaitedStart(of: name) : nil
+        let awaited = seeks[name] == nil ? partitions.pendingStartOffset(of: name) : nil
         let start = buffer.withProgress { $0.start(of: name)?.rawValue } ?? awaited
         return start.map { offset.offset < $0 } ?? false
     }
 
     /// Takes the next step towards the coordinator's assignment.
-    private func proceed() {
-        confirm()
-        guard !isStepping, !hasLeft else { return }
+    private func reconcile() {
+        sendMemberUpdate()
+        guard !isReconciling, !hasLeft else { return }
         guard let step = partitions.nextStep(busy: { buffer.busyPartitions }) else {
-            if case .leaving = stay, partitions.isEmpty { part() }
+            if case .leaving = state, partitions.isEmpty { sendLeave() }
             return
         }
-        isStepping = true
+        isReconciling = true
         switch step {
         case .lose(let names):
-            tell(.lost(names)) { self.stepped() }
+            notify(.lost(names)) { self.finishStep() }
         case .take(let names):
-            tell(.assigned(names)) {
-                self.begin(names)
-                self.stepped()
+            notify(.assigned(names)) {
+                self.startFetching(names)
+                self.finishStep()
             }
         case .release(let names):
             // The application's last commit may still be queued on the event loop, and must run first.
-            tell(.revoked(names)) { self.core.eventLoop.execute { self.release(names) } }
+            notify(.revoked(names)) { self.core.eventLoop.execute { self.release(names) } }
         }
     }
 
     /// Commits the processed records of these partitions and releases them.
     private func release(_ names: [TopicPartition]) {
         var limit: Scheduled<Void>?
-        if case .leaving = stay {
+        if case .leaving = state {
             // An unreachable coordinator must not block the application's shutdown.
             limit = core.eventLoop.scheduleTask(in: Self.lastCommitTimeout) {
-                for outcome in self.commits.end(.closed) { outcome.tell() }
+                for outcome in self.commits.end(.closed) { outcome.complete() }
             }
         }
-        commitFinished(of: names) { [limit] in
+        commitProcessed(of: names) { [limit] in
             limit?.cancel()
             let offsets = self.buffer.withProgress { $0.finished(of: names) }
             self.fetchers.remove(self.partitions.released(names, at: offsets))
-            self.stepped()
+            self.finishStep()
         }
     }
 
-    private func stepped() {
-        isStepping = false
-        proceed()
+    private func finishStep() {
+        isReconciling = false
+        reconcile()
     }
 
-    private func tell(_ change: PartitionChange, then next: @escaping @Sendable () -> Void) {
-        guard let callback = configuration.onPartitionChange, let consumer else { return next() }
+    private func notify(_ change: RebalanceEvent, then next: @escaping @Sendable () -> Void) {
+        guard let callback = configuration.onRebalance, let consumer else { return next() }
         Task { [core] in
             await callback(consumer, change)
             core.eventLoop.execute(next)
         }
     }
 
-    private func begin(_ names: [TopicPartition]) {
-        let taken = partitions.taken(names)
-        commits.note(taken.compactMap(\.from))
+    private func startFetching(_ names: [TopicPartition]) {
+        let taken = partitions.finishAssigning(names)
+        commits.setCommitted(taken.compactMap(\.from))
         var starts: [(assignment: ConsumerAssignment, epoch: LeaderEpoch?)] = []
         for (name, committed) in taken {
-            let reset = (configuration.reset ?? .earliest).start
+            let reset = (configuration.autoOffsetReset ?? .earliest).start
             let start = seeks[name] ?? committed.map { .offset($0.offset) } ?? reset
             guard let start else {
                 return failed(
@@ -292,13 +294,14 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
             starts.append((ConsumerAssignment(name, start: start), epoch))
         }
         for name in names { seeks[name] = nil }
-        fetchers.begin(starts)
+        fetchers.assign(starts)
     }
 
     /// Sends the owned partitions and any new subscription to the coordinator.
-    private func confirm() {
-        guard partitions.isUnconfirmed || hasNewSubscription, !isConfirming, link.isJoined,
-            case .member = stay
+    private func sendMemberUpdate() {
+        guard partitions.needsAcknowledgement || hasNewSubscription, !isUpdateInFlight,
+            coordinator.isJoined,
+            case .member = state
         else { return }
         var request = WireUpdateMemberRequest()
         request.group = group
@@ -311,33 +314,33 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
             request.topics = topics
             request.topicPattern = topicPattern
         }
-        partitions.isUnconfirmed = false
+        partitions.needsAcknowledgement = false
         hasNewSubscription = false
-        isConfirming = link.call(
+        isUpdateInFlight = coordinator.call(
             "UpdateMember", request, timeout: core.configuration.requestTimeout
-        ) { [request] result in self.confirmed(request, result) }
+        ) { [request] result in self.memberUpdateCompleted(request, result) }
     }
 
-    private func confirmed(
+    private func memberUpdateCompleted(
         _ request: WireUpdateMemberRequest, _ result: Result<WireUpdateMemberResponse, Failure>
     ) {
-        isConfirming = false
+        isUpdateInFlight = false
         switch result {
-        case .success(let answer):
+        case .success(let response):
             // The coordinator ignores the owned partitions of a stale epoch. The newer event is in flight.
-            let isStale = answer.memberEpoch != request.memberEpoch
-            if isStale { partitions.isUnconfirmed = true }
-            if !partitions.isUnconfirmed, partitions.nextDeadline == nil {
+            let isStale = response.memberEpoch != request.memberEpoch
+            if isStale { partitions.needsAcknowledgement = true }
+            if !partitions.needsAcknowledgement, partitions.nextDeadline == nil {
                 fencedAt = nil
                 scheduleExpiry()
             }
             // More partitions may have been released in the meantime.
-            if !isStale || epoch != request.memberEpoch { confirm() }
+            if !isStale || epoch != request.memberEpoch { sendMemberUpdate() }
         case .failure(let error):
-            partitions.isUnconfirmed = true
+            partitions.needsAcknowledgement = true
             hasNewSubscription = hasNewSubscription || request.hasSubscription_p
-            core.eventLoop.scheduleTask(in: .seconds(1)) { [weak self] in self?.confirm() }
-            link.callFailed(error)
+            core.eventLoop.scheduleTask(in: .seconds(1)) { [weak self] in self?.sendMemberUpdate() }
+            coordinator.callFailed(error)
         }
     }
 
@@ -353,17 +356,18 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
 
     // MARK: Processing
 
-    func readerMoved() {
-        if isAway, !buffer.isBusy, case .member = stay {
-            isAway = false
-            link.open()
+    func processingAdvanced() {
+        if isPollOverdue, !buffer.isBusy, case .member = state {
+            isPollOverdue = false
+            coordinator.open()
         }
-        proceed()
+        reconcile()
     }
 
     /// Leaves the group if the application has been processing the same records for too long.
-    private func checkReader(limit: Duration) {
-        guard !isAway, let time = buffer.timeAtRecords(now: core.now), time > .init(limit) else {
+    private func checkPollInterval(limit: Duration) {
+        guard !isPollOverdue, let time = buffer.processingTime(now: core.now), time > .init(limit)
+        else {
             return
         }
         let error = MillraceError(
@@ -371,16 +375,16 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
             "processing exceeded maxPollInterval (\(limit)), so the consumer's partitions are"
                 + " reassigned; it rejoins the group at its next read")
         core.configuration.onRetry?(error)
-        isAway = true
-        link.close()
-        expelled(error)
+        isPollOverdue = true
+        coordinator.close()
+        fenced(error)
     }
 
     // MARK: ClientObserver
 
     func metadataChanged() {}
 
-    func timePassed(now: NIODeadline) { link.look(now: now) }
+    func tick(now: NIODeadline) { coordinator.checkLease(now: now) }
 
     func clientClosed() {
         // The reader must not wait for records that can no longer be delivered.
@@ -389,7 +393,7 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
     }
 }
 
-extension GroupMembership: CoordinatorLinkDelegate {
+extension GroupMembership: CoordinatorConnectionDelegate {
     func joinRequest() -> WireJoinGroupRequest {
         var request = WireJoinGroupRequest()
         request.group = group
@@ -399,14 +403,14 @@ extension GroupMembership: CoordinatorLinkDelegate {
         request.memberEpoch = epoch
         request.instanceID = configuration.instanceID ?? ""
         request.assignor = configuration.assignor.name
-        if configuration.assignor.body != nil { request.ownAssignors = [request.assignor] }
+        if configuration.assignor.body != nil { request.clientAssignors = [request.assignor] }
         request.rack = configuration.rack ?? ""
         request.sessionTimeoutMs = Int32(clamping: configuration.sessionTimeout.milliseconds)
         request.rebalanceTimeoutMs = Int32(clamping: configuration.rebalanceTimeout.milliseconds)
         request.owned = owned
         hasNewSubscription = false
         // A lost event may have assigned a partition that the next event revoked.
-        partitions.isUnconfirmed = epoch > 0
+        partitions.needsAcknowledgement = epoch > 0
         return request
     }
 
@@ -416,16 +420,16 @@ extension GroupMembership: CoordinatorLinkDelegate {
         switch event.event {
         case .assignment(let assignment):
             // Ignore assignments while leaving; the partitions are reassigned together with the others.
-            if case .member = stay {
+            if case .member = state {
                 // This process may have been paused while the event waited, so count from the last contact.
-                assign(Self.partitions(in: assignment), since: link.lastContact)
+                assign(Self.partitions(in: assignment), since: coordinator.lastContact)
             }
         case .task(let task):
-            share(task)
+            runAssignor(task)
         case .records, nil:
             break
         }
-        proceed()
+        reconcile()
         sendCommits()
     }
 
@@ -449,19 +453,19 @@ extension GroupMembership: CoordinatorLinkDelegate {
         return assigned
     }
 
-    func mayGive(until deadline: NIODeadline) { buffer.give(until: deadline) }
+    func leaseChanged(until deadline: NIODeadline) { buffer.setLease(until: deadline) }
 
-    func expelled(_ error: MillraceError) {
+    func fenced(_ error: MillraceError) {
         epoch = 0
         fencedAt = nil
         lose(partitions.loseAll())
-        for outcome in commits.end(error) { outcome.tell() }
-        proceed()
+        for outcome in commits.end(error) { outcome.complete() }
+        reconcile()
     }
 
     func failed(_ error: MillraceError) {
         buffer.end(with: error)
-        expelled(error)
+        fenced(error)
         leave()
     }
 }

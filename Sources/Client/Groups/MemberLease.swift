@@ -5,43 +5,43 @@ import NIOCore
 /// The coordinator reassigns a member's partitions after a session timeout without contact. The member counts from when
 /// it *sent* the last acknowledged message, so its lease expires before another member starts (M7).
 struct MemberLease: Equatable {
-    var session: Duration
+    var sessionTimeout: Duration
     /// When the last acknowledged message was sent; `nil` if there is no lease.
-    private var contact: NIODeadline?
+    private var lastContact: NIODeadline?
     /// Whether the stream broke unexpectedly, so that the coordinator may already have removed the member.
-    private var isHeld = false
+    private var isSuspended = false
 
-    init(session: Duration) {
-        self.session = session
+    init(sessionTimeout: Duration) {
+        self.sessionTimeout = sessionTimeout
     }
 
     /// Starts or resumes the lease after the response to a join request that was sent at `time`.
     mutating func joined(at time: NIODeadline) {
-        contact = max(contact ?? time, time)
-        isHeld = false
+        lastContact = max(lastContact ?? time, time)
+        isSuspended = false
     }
 
     /// Extends the lease after the response to a message that was sent at `time`, while the stream was open.
-    mutating func heard(at time: NIODeadline) {
-        if let contact, !isHeld { self.contact = max(contact, time) }
+    mutating func renew(at time: NIODeadline) {
+        if let lastContact, !isSuspended { self.lastContact = max(lastContact, time) }
     }
 
     /// Suspends record delivery until the member has rejoined.
-    mutating func hold() { isHeld = true }
+    mutating func suspend() { isSuspended = true }
 
     mutating func end() {
-        contact = nil
-        isHeld = false
+        lastContact = nil
+        isSuspended = false
     }
 
     /// The end of the lease, with a 10% margin for clock drift and for notifying the application.
-    private var endsAt: NIODeadline? {
-        if BrokenRule.readWithoutLease.isBroken, contact != nil { return .distantFuture }
-        return contact.map { $0 + .init(session * 9 / 10) }
+    private var expiry: NIODeadline? {
+        if BrokenRule.readWithoutLease.isEnabled, lastContact != nil { return .distantFuture }
+        return lastContact.map { $0 + .init(sessionTimeout * 9 / 10) }
     }
 
     /// Records may be delivered until this time.
-    var givesUntil: NIODeadline { isHeld ? .distantPast : endsAt ?? .distantPast }
+    var validUntil: NIODeadline { isSuspended ? .distantPast : expiry ?? .distantPast }
 
-    func isOver(now: NIODeadline) -> Bool { endsAt.map { $0 <= now } ?? false }
+    func isExpired(now: NIODeadline) -> Bool { expiry.map { $0 <= now } ?? false }
 }

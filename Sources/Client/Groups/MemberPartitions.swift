@@ -21,33 +21,33 @@ struct MemberPartitions {
     }
 
     private enum Stage: Equatable {
-        case arriving
-        case reading
-        case leaving(until: NIODeadline)
+        case assigning
+        case consuming
+        case revoking(until: NIODeadline)
         case releasing(until: NIODeadline)
 
         /// When the partition is released regardless of processing.
         var deadline: NIODeadline? {
             switch self {
-            case .arriving, .reading: nil
-            case .leaving(let deadline), .releasing(let deadline): deadline
+            case .assigning, .consuming: nil
+            case .revoking(let deadline), .releasing(let deadline): deadline
             }
         }
     }
 
-    private struct Holding {
+    private struct OwnedPartition {
         let topicID: String
         var stage: Stage
 
-        var isLeaving: Bool { if case .leaving = stage { true } else { false } }
+        var isRevoking: Bool { if case .revoking = stage { true } else { false } }
     }
 
     private var assigned: [TopicPartition: Assigned] = [:]
-    private var held: [TopicPartition: Holding] = [:]
+    private var held: [TopicPartition: OwnedPartition] = [:]
     /// The lost partitions of which the application has not been notified yet.
     private var lost: [TopicPartition] = []
     /// Whether released partitions have yet to be reported to the coordinator.
-    var isUnconfirmed = false
+    var needsAcknowledgement = false
 
     var isEmpty: Bool { held.isEmpty && lost.isEmpty }
 
@@ -74,17 +74,17 @@ struct MemberPartitions {
     ) -> (leaving: [TopicPartition], lost: [TopicPartition]) {
         // A partition that was never started is released implicitly, but the coordinator must still be informed.
         if assigned.keys.contains(where: { held[$0] == nil && partitions[$0] == nil }) {
-            isUnconfirmed = true
+            needsAcknowledgement = true
         }
         assigned = partitions
         var leaving: [TopicPartition] = []
         var replaced: [TopicPartition] = []
-        for (name, holding) in held {
+        for (name, partition) in held {
             if let new = partitions[name] {
                 // The topic was deleted and recreated under the same name.
-                if new.topicID != holding.topicID { replaced.append(name) }
-            } else if holding.stage.deadline == nil {
-                held[name]?.stage = .leaving(until: deadline)
+                if new.topicID != partition.topicID { replaced.append(name) }
+            } else if partition.stage.deadline == nil {
+                held[name]?.stage = .revoking(until: deadline)
                 leaving.append(name)
             }
         }
@@ -103,14 +103,14 @@ struct MemberPartitions {
         let new = assigned.filter { held[$0.key] == nil }
         if !new.isEmpty {
             for (name, assigned) in new {
-                held[name] = Holding(topicID: assigned.topicID, stage: .arriving)
+                held[name] = OwnedPartition(topicID: assigned.topicID, stage: .assigning)
             }
             return .take(new.keys.sorted())
         }
-        let leaving = held.filter { $0.value.isLeaving }
+        let leaving = held.filter { $0.value.isRevoking }
         guard !leaving.isEmpty else { return nil }
-        let atHand = busy()
-        let done = leaving.keys.filter { !atHand.contains($0) }.sorted()
+        let busyPartitions = busy()
+        let done = leaving.keys.filter { !busyPartitions.contains($0) }.sorted()
         guard !done.isEmpty else { return nil }
         for name in done {
             if let deadline = held[name]?.stage.deadline {
@@ -121,20 +121,22 @@ struct MemberPartitions {
     }
 
     /// Starts consuming those of `names` that are still assigned, and returns their committed offsets.
-    mutating func taken(_ names: [TopicPartition]) -> [(name: TopicPartition, from: GroupOffset?)] {
+    mutating func finishAssigning(_ names: [TopicPartition]) -> [(
+        name: TopicPartition, from: GroupOffset?
+    )] {
         names.compactMap { name in
-            guard held[name]?.stage == .arriving, let assigned = assigned[name] else { return nil }
-            held[name]?.stage = .reading
+            guard held[name]?.stage == .assigning, let assigned = assigned[name] else { return nil }
+            held[name]?.stage = .consuming
             return (name, assigned.committed)
         }
     }
 
     /// Returns whether the partition is assigned but not yet being consumed.
-    func isArriving(_ name: TopicPartition) -> Bool { held[name]?.stage == .arriving }
+    func isAssigning(_ name: TopicPartition) -> Bool { held[name]?.stage == .assigning }
 
     /// Returns the committed offset of a partition that is assigned but not yet being consumed.
-    func awaitedStart(of name: TopicPartition) -> Int64? {
-        if let stage = held[name]?.stage, stage != .arriving { return nil }
+    func pendingStartOffset(of name: TopicPartition) -> Int64? {
+        if let stage = held[name]?.stage, stage != .assigning { return nil }
         return assigned[name]?.committed?.offset
     }
 
@@ -150,7 +152,7 @@ struct MemberPartitions {
         return names.filter { name in
             guard case .releasing = held[name]?.stage else { return false }
             held[name] = nil
-            isUnconfirmed = true
+            needsAcknowledgement = true
             return true
         }
     }
@@ -167,13 +169,13 @@ struct MemberPartitions {
         let names = held.keys.sorted()
         assigned = [:]
         lose(names)
-        isUnconfirmed = false
+        needsAcknowledgement = false
         return names
     }
 
     private mutating func lose(_ names: [TopicPartition]) {
         for name in names { held[name] = nil }
         lost += names
-        if !names.isEmpty { isUnconfirmed = true }
+        if !names.isEmpty { needsAcknowledgement = true }
     }
 }

@@ -5,7 +5,7 @@ public enum Partitioner: Sendable {
     /// Returns the partition for a record, or `nil` to fall back to `keyHash`.
     ///
     /// It is called for every record, on the sending thread.
-    public typealias Choice =
+    public typealias Function =
         @Sendable (
             _ topic: String, _ key: ByteBuffer?, _ value: ByteBuffer?, _ partitionCount: Int
         ) -> Int32?
@@ -16,11 +16,11 @@ public enum Partitioner: Sendable {
     case sticky
     /// Switches partitions after each record, which produces many small batches.
     case roundRobin
-    case custom(Choice)
+    case custom(Function)
 
-    var spread: Accumulator.Spread {
+    var partitioning: RecordAccumulator.Partitioning {
         switch self {
-        case .keyHash, .custom: .byKey
+        case .keyHash, .custom: .keyHash
         case .sticky: .sticky
         case .roundRobin: .roundRobin
         }

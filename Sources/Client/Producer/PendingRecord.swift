@@ -7,12 +7,12 @@ public final class PendingRecord: Sendable {
     typealias Outcome = Result<RecordMetadata, MillraceError>
 
     private enum State {
-        case open([OneShot<Outcome>])
-        case over(Outcome)
+        case pending([OneShot<Outcome>])
+        case completed(Outcome)
     }
 
     // Locked, because the event loop sets the result while any number of tasks wait for it.
-    private let state = Mutex(State.open([]))
+    private let state = Mutex(State.pending([]))
 
     /// The record's partition and offset, available once it is acknowledged.
     ///
@@ -26,24 +26,24 @@ public final class PendingRecord: Sendable {
             ) { waiting in
                 let outcome = state.withLock { state -> Outcome? in
                     switch state {
-                    case .open(let others):
-                        state = .open(others + [waiting])
+                    case .pending(let others):
+                        state = .pending(others + [waiting])
                         return nil
-                    case .over(let outcome):
+                    case .completed(let outcome):
                         return outcome
                     }
                 }
-                if let outcome { waiting.give(outcome) }
+                if let outcome { waiting.resolve(outcome) }
             }.get()
         }
     }
 
-    func end(with outcome: Outcome) {
+    func complete(with outcome: Outcome) {
         let waiting = state.withLock { state -> [OneShot<Outcome>] in
-            guard case .open(let waiting) = state else { return [] }
-            state = .over(outcome)
+            guard case .pending(let waiting) = state else { return [] }
+            state = .completed(outcome)
             return waiting
         }
-        for waiting in waiting { waiting.give(outcome) }
+        for waiting in waiting { waiting.resolve(outcome) }
     }
 }

@@ -72,17 +72,19 @@ public final class Producer: Sendable {
     public func submit(_ record: ProducerRecord) async throws(MillraceError) -> PendingRecord {
         if Task.isCancelled { throw .cancelled }
         let pending = PendingRecord()
-        var hasLookedAgain = false
+        var hasRefreshed = false
         while true {
             do throws(MillraceError) {
-                if try enqueue(record, completion: { pending.end(with: $0) }) { return pending }
+                if try enqueue(record, completion: { pending.complete(with: $0) }) {
+                    return pending
+                }
                 try await waitUntilReady(for: record.topic)
             } catch {
                 // The partition may have been created since the last metadata refresh.
-                guard !hasLookedAgain, error.code == .unknownTopicOrPartition,
-                    queue.knows(record.topic)
+                guard !hasRefreshed, error.code == .unknownTopicOrPartition,
+                    queue.contains(record.topic)
                 else { throw error }
-                hasLookedAgain = true
+                hasRefreshed = true
                 try await core.refreshNow()
             }
         }
@@ -141,11 +143,11 @@ public final class Producer: Sendable {
     /// - Throws: `UNKNOWN_TOPIC_OR_PARTITION`, `TOPIC_AUTHORIZATION_FAILED`, `NETWORK_EXCEPTION` if no broker is
     ///   reachable, `CLIENT_CLOSED` or `CANCELLED`.
     public func waitUntilReady(for topic: String) async throws(MillraceError) {
-        if !queue.knows(topic) {
+        if !queue.contains(topic) {
             let described = try await core.topic(topic)
             queue.setPartitionCount(described.partitions.count, of: topic, addingTopic: true)
         }
-        await queue.waitForRoom()
+        await queue.waitForSpace()
         guard !queue.isStopped else { throw .closed }
         if Task.isCancelled { throw .cancelled }
     }
@@ -162,18 +164,18 @@ public final class Producer: Sendable {
     /// Later sends fail with `CLIENT_CLOSED`.
     public func close() async {
         await flush()
-        await abandon()
+        await closeImmediately()
     }
 
     /// Stops without flushing, and fails all unacknowledged records with `CLIENT_CLOSED`.
     ///
     /// The outcome of records that were in flight is unknown.
-    public func abandon() async {
+    public func closeImmediately() async {
         _ = queue.stop()
         await core.run { [sender] in sender.stop() }
     }
 
-    private func accept(_ appended: ProducerQueue.Appended) throws(MillraceError) -> Bool {
+    private func accept(_ appended: ProducerQueue.AppendResult) throws(MillraceError) -> Bool {
         switch appended {
         case .accepted(let wake):
             if wake { core.eventLoop.execute { [sender] in sender.drain() } }

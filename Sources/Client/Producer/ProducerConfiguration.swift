@@ -67,7 +67,7 @@ public struct ProducerConfiguration: Sendable {
 
     public init() {}
 
-    var numbersBatches: Bool { isIdempotent && acks == .all }
+    var usesIdempotence: Bool { isIdempotent && acks == .all }
 
     func validate() throws(MillraceError) {
         guard batchBytes > 0, maxRequestBytes > 0, maxRecordBytes > 0 else {

@@ -85,12 +85,12 @@ final class ProducerMeter: Sendable {
         return metrics
     }
 
-    func sentRequest() { state.withLock { $0.requests += 1 } }
+    func recordRequest() { state.withLock { $0.requests += 1 } }
 
-    func retried() { state.withLock { $0.retries += 1 } }
+    func recordRetry() { state.withLock { $0.retries += 1 } }
 
-    func ended(
-        _ entry: SendWindow<Delivery.Batch>.Entry, _ result: Result<Int64, MillraceError>,
+    func recordResult(
+        _ entry: SendWindow<PartitionSendState.Batch>.Entry, _ result: Result<Int64, MillraceError>,
         now: NIODeadline
     ) {
         state.withLock { metrics in

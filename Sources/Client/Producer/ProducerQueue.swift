@@ -10,7 +10,7 @@ import Synchronization
 final class ProducerQueue: Sendable {
     typealias Waiter = OneShot<Void>
 
-    enum Appended {
+    enum AppendResult {
         case accepted(wake: Bool)
         case bufferFull
         case unknownTopic
@@ -18,12 +18,12 @@ final class ProducerQueue: Sendable {
     }
 
     private struct State {
-        var accumulator: Accumulator
+        var accumulator: RecordAccumulator
         var isStopped = false
         /// Whether a wakeup of the sender is pending.
         var isWoken = false
-        var roomWaiters: [Int: Waiter] = [:]
-        var lastRoomWaiter = 0
+        var spaceWaiters: [Int: Waiter] = [:]
+        var lastSpaceWaiter = 0
         var flushWaiters: [(flush: Int, waiter: Waiter)] = []
     }
 
@@ -36,15 +36,16 @@ final class ProducerQueue: Sendable {
 
     init(_ configuration: ProducerConfiguration, eventLoop: any EventLoop) {
         self.eventLoop = eventLoop
-        let limits = Accumulator.Limits(
+        let limits = RecordAccumulator.Limits(
             batchBytes: configuration.batchBytes, linger: .init(configuration.linger),
             maxRequestBytes: configuration.maxRequestBytes,
-            maxRequestBatches: configuration.numbersBatches
-                ? SendWindow<Delivery.Batch>.maxCount : .max,
-            bufferBytes: configuration.bufferBytes, spread: configuration.partitioner.spread)
+            maxRequestBatches: configuration.usesIdempotence
+                ? SendWindow<PartitionSendState.Batch>.maxCount : .max,
+            bufferBytes: configuration.bufferBytes,
+            partitioning: configuration.partitioner.partitioning)
         partitioner = configuration.partitioner
         maxRecordBytes = configuration.maxRecordBytes
-        state = Mutex(State(accumulator: Accumulator(limits: limits)))
+        state = Mutex(State(accumulator: RecordAccumulator(limits: limits)))
     }
 
     var isStopped: Bool { state.withLock { $0.isStopped } }
@@ -54,8 +55,8 @@ final class ProducerQueue: Sendable {
     func append(
         topic: String, partition: Int32?, key: UnsafeRawBufferPointer?,
         value: UnsafeRawBufferPointer?, headers: [Records.RecordHeader], timestamp: Int64,
-        completion: Accumulator.Completion?
-    ) -> Appended {
+        completion: RecordAccumulator.Completion?
+    ) -> AppendResult {
         let bytes = (key?.count ?? 0) + (value?.count ?? 0)
         guard bytes <= maxRecordBytes else {
             return .failed(
@@ -99,31 +100,31 @@ final class ProducerQueue: Sendable {
     /// The size that is currently charged against `bufferBytes`.
     var usedBytes: Int { state.withLock { $0.accumulator.usedBytes } }
 
-    func knows(_ topic: String) -> Bool {
-        state.withLock { $0.accumulator.knows(topic) }
+    func contains(_ topic: String) -> Bool {
+        state.withLock { $0.accumulator.contains(topic) }
     }
 
     func setPartitionCount(_ count: Int, of topic: String, addingTopic: Bool = false) {
         state.withLock { state in
-            guard addingTopic || state.accumulator.knows(topic) else { return }
+            guard addingTopic || state.accumulator.contains(topic) else { return }
             state.accumulator.setPartitionCount(count, of: topic)
         }
     }
 
     /// Waits until the buffer has space, the producer stops, or the task is cancelled.
-    func waitForRoom() async {
+    func waitForSpace() async {
         var id: Int?
         await Waiter.value(whenCancelled: ()) { waiter in
             id = state.withLock { state -> Int? in
-                if state.isStopped || state.accumulator.takeRoom() { return nil }
-                state.lastRoomWaiter += 1
-                state.roomWaiters[state.lastRoomWaiter] = waiter
-                return state.lastRoomWaiter
+                if state.isStopped || state.accumulator.takeFreeSpace() { return nil }
+                state.lastSpaceWaiter += 1
+                state.spaceWaiters[state.lastSpaceWaiter] = waiter
+                return state.lastSpaceWaiter
             }
-            if id == nil { waiter.give(()) }
+            if id == nil { waiter.resolve(()) }
         }
         // After a cancellation, the waiter is still registered.
-        if let id, Task.isCancelled { state.withLock { $0.roomWaiters[id] = nil } }
+        if let id, Task.isCancelled { state.withLock { $0.spaceWaiters[id] = nil } }
     }
 
     /// Wakes the sender with `wake`, and waits until all earlier records are acknowledged or have failed.
@@ -131,12 +132,12 @@ final class ProducerQueue: Sendable {
         let flush = state.withLock { $0.accumulator.beginFlush(now: eventLoop.now) }
         wake()
         await Waiter.value { waiter in
-            let isOver = state.withLock { state in
+            let isDone = state.withLock { state in
                 if state.accumulator.isFlushed(flush) { return true }
                 state.flushWaiters.append((flush, waiter))
                 return false
             }
-            if isOver { waiter.give(()) }
+            if isDone { waiter.resolve(()) }
         }
         state.withLock { $0.accumulator.endFlush() }
     }
@@ -146,13 +147,13 @@ final class ProducerQueue: Sendable {
         let (wasStopped, waiters) = state.withLock { state in
             defer {
                 state.isStopped = true
-                state.roomWaiters = [:]
+                state.spaceWaiters = [:]
                 // A flush makes every batch ready, so that the sender finds and fails all remaining ones.
                 _ = state.accumulator.beginFlush(now: eventLoop.now)
             }
-            return (state.isStopped, state.roomWaiters.values)
+            return (state.isStopped, state.spaceWaiters.values)
         }
-        for waiter in waiters { waiter.give(()) }
+        for waiter in waiters { waiter.resolve(()) }
         return !wasStopped
     }
 
@@ -160,28 +161,30 @@ final class ProducerQueue: Sendable {
 
     /// Takes all ready batches, and returns them with the next linger deadline.
     func takeReady(now: NIODeadline) -> (
-        work: [(queueID: Accumulator.Lane, topic: String, batches: [Accumulator.Batch])],
+        work: [(
+            queueID: RecordAccumulator.QueueID, topic: String, batches: [RecordAccumulator.Batch]
+        )],
         next: NIODeadline?
     ) {
         state.withLock { state in
             state.isWoken = false
             let next = state.accumulator.endLingering(now: now)
-            var work: [(Accumulator.Lane, String, [Accumulator.Batch])] = []
-            while let (lane, batches) = state.accumulator.takeReady(now: now) {
-                work.append((lane, state.accumulator.name(of: lane), batches))
+            var work: [(RecordAccumulator.QueueID, String, [RecordAccumulator.Batch])] = []
+            while let (queueID, batches) = state.accumulator.takeReady(now: now) {
+                work.append((queueID, state.accumulator.name(of: queueID), batches))
             }
             return (work, next)
         }
     }
 
-    func release(_ batch: Delivery.Batch, of lane: Accumulator.Lane) {
+    func release(_ batch: PartitionSendState.Batch, of queueID: RecordAccumulator.QueueID) {
         let waiters = state.withLock { state -> [Waiter] in
             state.accumulator.release(
-                bytes: batch.accountedBytes, generation: batch.generation, of: lane)
+                bytes: batch.accountedBytes, generation: batch.generation, of: queueID)
             var waiters: [Waiter] = []
-            if !state.roomWaiters.isEmpty, state.accumulator.takeRoom() {
-                waiters = Array(state.roomWaiters.values)
-                state.roomWaiters = [:]
+            if !state.spaceWaiters.isEmpty, state.accumulator.takeFreeSpace() {
+                waiters = Array(state.spaceWaiters.values)
+                state.spaceWaiters = [:]
             }
             if !state.flushWaiters.isEmpty {
                 let accumulator = state.accumulator
@@ -191,13 +194,16 @@ final class ProducerQueue: Sendable {
             }
             return waiters
         }
-        for waiter in waiters { waiter.give(()) }
+        for waiter in waiters { waiter.resolve(()) }
     }
 
     /// Sets what the partition may send, and returns whether it became ready.
-    func setRoom(
-        _ room: Accumulator.Room, of lane: Accumulator.Lane, isSlow: Bool, now: NIODeadline
+    func setCapacity(
+        _ capacity: RecordAccumulator.SendCapacity, of queueID: RecordAccumulator.QueueID,
+        isSlow: Bool, now: NIODeadline
     ) -> Bool {
-        state.withLock { $0.accumulator.setRoom(room, of: lane, isSlow: isSlow, now: now) }
+        state.withLock {
+            $0.accumulator.setCapacity(capacity, of: queueID, isSlow: isSlow, now: now)
+        }
     }
 }

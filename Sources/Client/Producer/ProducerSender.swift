@@ -15,22 +15,23 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
     private let wireAcks: WireAcks
     let meter = ProducerMeter()
     /// The state of every partition ever written to, which is retained for its sequence numbers.
-    private var deliveries: [Accumulator.Lane: Delivery] = [:]
-    private var identity: ProducerIdentity
+    private var partitions: [RecordAccumulator.QueueID: PartitionSendState] = [:]
+    private var producerIDState: ProducerIDState
     private let transaction: TransactionToken?
     private var lingerTimer: Scheduled<Void>?
-    private var watch: RepeatedTask?
-    private var leaderWatch = LeaderWatch(
-        cutOffBackoff: Backoff.jittered(initial: watchInterval, limit: watchInterval))
+    private var leaderCheckTimer: RepeatedTask?
+    private var staleLeaderDetector = StaleLeaderDetector(
+        unreachableBackoff: Backoff.jittered(
+            initial: leaderCheckInterval, limit: leaderCheckInterval))
     /// How often the metadata is refreshed while a produce request is overdue.
-    private static let watchInterval = Duration.milliseconds(200)
+    private static let leaderCheckInterval = Duration.milliseconds(200)
 
     init(
         core: ClientCore, queue: ProducerQueue, configuration: ProducerConfiguration,
         transaction: TransactionToken?
     ) {
         self.transaction = transaction
-        identity = transaction.map { .known($0.producerID) } ?? .none()
+        producerIDState = transaction.map { .known($0.producerID) } ?? .none()
         self.core = core
         self.queue = queue
         self.configuration = configuration
@@ -46,27 +47,27 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
     func start() {
         // The producer may have been released in the meantime.
         guard !queue.isStopped else { return }
-        watch = core.eventLoop.scheduleRepeatedTask(
-            initialDelay: .init(Self.watchInterval), delay: .init(Self.watchInterval)
-        ) { _ in self.lookForNewLeaders() }
+        leaderCheckTimer = core.eventLoop.scheduleRepeatedTask(
+            initialDelay: .init(Self.leaderCheckInterval), delay: .init(Self.leaderCheckInterval)
+        ) { _ in self.checkForStaleLeaders() }
         core.observe(self)
-        if configuration.numbersBatches, transaction == nil, !queue.isStopped {
-            identity = .asking(identify())
+        if configuration.usesIdempotence, transaction == nil, !queue.isStopped {
+            producerIDState = .requesting(requestProducerID())
         }
     }
 
     /// Fails all remaining batches after the queue has stopped; idempotent, and must be called on the event loop.
     func stop() {
         core.stopObserving(self)
-        watch?.cancel()
-        watch = nil
-        switch identity {
-        case .asking(let task), .askingAgain(let task): task.cancel()
+        leaderCheckTimer?.cancel()
+        leaderCheckTimer = nil
+        switch producerIDState {
+        case .requesting(let task), .retrying(let task): task.cancel()
         case .known, .none: break
         }
-        identity = .none()
-        for delivery in deliveries.values.sorted(by: { $0.partition < $1.partition }) {
-            close(delivery)
+        producerIDState = .none()
+        for state in partitions.values.sorted(by: { $0.partition < $1.partition }) {
+            close(state)
         }
         drain()
     }
@@ -74,21 +75,21 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
     /// Sends all ready batches; must be called on the event loop.
     func drain() {
         let now = core.now
-        switch identity {
-        case .asking: return
-        case .none(let time?) where time <= now: identity = .askingAgain(identify())
-        case .known, .none, .askingAgain: break
+        switch producerIDState {
+        case .requesting: return
+        case .none(let time?) where time <= now: producerIDState = .retrying(requestProducerID())
+        case .known, .none, .retrying: break
         }
         var (work, next) = queue.takeReady(now: now)
         work.reverse()
         // Pop each element, because writing the sequence avoids a copy only if the batch is uniquely referenced.
-        while let (lane, topic, batches) = work.popLast() {
-            let delivery = deliveries[lane] ?? Delivery(lane: lane, topic: topic)
-            deliveries[lane] = delivery
-            delivery.add(
+        while let (queueID, topic, batches) = work.popLast() {
+            let state = partitions[queueID] ?? PartitionSendState(queueID: queueID, topic: topic)
+            partitions[queueID] = state
+            state.add(
                 batches, compression: configuration.compression.codec,
-                isNumbered: producerID != nil)
-            advance(delivery)
+                isIdempotent: producerID != nil)
+            advance(state)
         }
         lingerTimer?.cancel()
         lingerTimer = nil
@@ -98,11 +99,11 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
 
     // MARK: Producer id
 
-    private var producerID: Int64? { if case .known(let id) = identity { id } else { nil } }
+    private var producerID: Int64? { if case .known(let id) = producerIDState { id } else { nil } }
 
-    private func identify() -> Task<Void, Never> {
+    private func requestProducerID() -> Task<Void, Never> {
         // Leave enough time to deliver the waiting records without idempotence.
-        let timeout = min(Self.identificationTimeout, configuration.deliveryTimeout / 2)
+        let timeout = min(Self.producerIDTimeout, configuration.deliveryTimeout / 2)
         return Task { [core] in
             let result: Result<WireInitProducerIdResponse, MillraceError>
             do throws(MillraceError) {
@@ -113,135 +114,139 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
             } catch {
                 result = .failure(error)
             }
-            core.eventLoop.execute { self.identified(result) }
+            core.eventLoop.execute { self.producerIDReceived(result) }
         }
     }
 
-    private func identified(_ result: Result<WireInitProducerIdResponse, MillraceError>) {
-        switch identity {
-        case .asking, .askingAgain: break
+    private func producerIDReceived(_ result: Result<WireInitProducerIdResponse, MillraceError>) {
+        switch producerIDState {
+        case .requesting, .retrying: break
         // The sender has stopped in the meantime.
         case .known, .none: return
         }
         switch result {
-        case .success(let answer):
-            identity = .known(answer.producerID)
+        case .success(let response):
+            producerIDState = .known(response.producerID)
         case .failure(let error):
             // Do not retry if the cluster does not support producer ids.
             let isFinal = error.code == .unsupportedVersion
-            identity = .none(askAgainAt: isFinal ? nil : core.now + Self.identificationPause)
+            producerIDState = .none(retryAt: isFinal ? nil : core.now + Self.producerIDRetryDelay)
         }
         drain()
     }
 
     /// Longer than a controller election takes.
-    private static let identificationTimeout = Duration.seconds(15)
-    private static let identificationPause = TimeAmount.seconds(5)
+    private static let producerIDTimeout = Duration.seconds(15)
+    private static let producerIDRetryDelay = TimeAmount.seconds(5)
 
     // MARK: Sending
 
     /// Sends the partition's waiting batches to its leader, or starts discovering the leader.
-    private func advance(_ delivery: Delivery) {
-        guard !queue.isStopped else { return close(delivery) }
-        guard case .sending = delivery.phase else { return settle(delivery) }
-        expire(delivery)
-        while delivery.window.hasNext {
-            guard let leader = core.metadata.leader(of: delivery.partition, in: delivery.topic)
+    private func advance(_ state: PartitionSendState) {
+        guard !queue.isStopped else { return close(state) }
+        guard case .sending = state.phase else { return completeBatches(state) }
+        expire(state)
+        while state.window.hasNext {
+            guard let leader = core.metadata.leader(of: state.partition, in: state.topic)
             else {
                 // The responses to in-flight requests determine the next step.
-                guard delivery.calls.isEmpty else { break }
+                guard state.inFlight.isEmpty else { break }
                 let error = Failure(
                     .leaderNotAvailable,
-                    "partition \(delivery.topic)-\(delivery.partition) has no leader")
-                return pause(delivery, after: error)
+                    "partition \(state.topic)-\(state.partition) has no leader")
+                return backOff(state, after: error)
             }
             // All in-flight requests must use the same connection to preserve their order.
-            guard delivery.calls.isEmpty || leader.address == delivery.leader?.address else {
+            guard state.inFlight.isEmpty || leader.address == state.leader?.address else {
                 break
             }
-            send(delivery, to: leader.address, leader.epoch)
+            send(state, to: leader.address, leader.epoch)
         }
-        settle(delivery)
+        completeBatches(state)
     }
 
-    private func send(_ delivery: Delivery, to address: BrokerAddress, _ epoch: LeaderEpoch) {
-        guard let (request, batches) = delivery.window.next() else { return }
-        delivery.number(batches, producerID: producerID ?? -1, transactionEpoch: transaction?.epoch)
-        delivery.leader = (address, epoch)
+    private func send(_ state: PartitionSendState, to address: BrokerAddress, _ epoch: LeaderEpoch)
+    {
+        guard let (request, batches) = state.window.next() else { return }
+        state.writeSequences(
+            batches, producerID: producerID ?? -1, transactionEpoch: transaction?.epoch)
+        state.leader = (address, epoch)
         let now = core.now
-        let createdAt = delivery.window.entries[batches.lowerBound].createdAt
-        let left = createdAt + .init(configuration.deliveryTimeout) - now
+        let createdAt = state.window.entries[batches.lowerBound].createdAt
+        let remaining = createdAt + .init(configuration.deliveryTimeout) - now
         let timeout = min(
-            core.configuration.requestTimeout, .nanoseconds(max(left.nanoseconds, 1_000_000)))
+            core.configuration.requestTimeout, .nanoseconds(max(remaining.nanoseconds, 1_000_000)))
         do throws(Failure) {
             // Only the coordinator may bump a transactional epoch, so a transaction cannot recover from a gap.
             guard
-                transaction == nil || delivery.window.entries[batches.lowerBound].number?.epoch == 0
+                transaction == nil || state.window.entries[batches.lowerBound].sequence?.epoch == 0
             else {
                 throw Failure(
                     .outOfOrderSequenceNumber, "earlier records of the transaction are missing")
             }
-            let pieces = try ProduceRequestCoding.pieces(
-                topic: delivery.topic, partition: delivery.partition, acks: wireAcks,
+            let buffers = try ProduceRequestCoding.buffers(
+                topic: state.topic, partition: state.partition, acks: wireAcks,
                 timeout: timeout, transactionalID: transaction?.transactionalID ?? "",
-                batches: batches.map { delivery.window.entries[$0].batch.bytes })
+                batches: batches.map { state.window.entries[$0].batch.bytes })
             // Wait slightly longer than the broker, whose timeout error is more informative.
             let token = core.connection(to: address).unary(
-                ProduceRequestCoding.path, pieces, timeout: timeout + .milliseconds(500)
+                ProduceRequestCoding.path, buffers, timeout: timeout + .milliseconds(500)
             ) { result in
                 // Ignore the response to a cancelled request.
-                guard delivery.calls.removeValue(forKey: request) != nil else { return }
-                self.answered(delivery, request, result, by: address)
+                guard state.inFlight.removeValue(forKey: request) != nil else { return }
+                self.handleResponse(state, request, result, by: address)
             }
-            delivery.calls[request] = (token, now)
-            meter.sentRequest()
+            state.inFlight[request] = (token, now)
+            meter.recordRequest()
         } catch {
-            _ = delivery.window.answered(
-                request, .failed(MillraceError(error), mayConcernOneBatch: false), now: now)
+            _ = state.window.handleResponse(
+                request, .failed(MillraceError(error), mayBeBatchSpecific: false), now: now)
         }
     }
 
-    private func answered(
-        _ delivery: Delivery, _ request: Int, _ result: Result<ByteBuffer, Failure>,
+    private func handleResponse(
+        _ state: PartitionSendState, _ request: Int, _ result: Result<ByteBuffer, Failure>,
         by address: BrokerAddress
     ) {
-        let answer: SendWindow<Delivery.Batch>.Answer
-        var trouble: Failure?
+        let response: SendWindow<PartitionSendState.Batch>.Response
+        var failure: Failure?
         do throws(Failure) {
-            answer = .appended(try Self.baseOffset(in: try result.get()))
+            response = .appended(try Self.baseOffset(in: try result.get()))
         } catch {
-            if error.isConnectionFailure { core.doubt(address) }
-            let isOver = transaction != nil && error.code == .invalidProducerEpoch
-            answer = Self.answer(error, isNumbered: delivery.window.isNumbered && !isOver)
-            trouble = error
+            if error.isConnectionFailure { core.markSuspect(address) }
+            let isTransactionAborted = transaction != nil && error.code == .invalidProducerEpoch
+            response = Self.response(
+                error, isIdempotent: state.window.isIdempotent && !isTransactionAborted)
+            failure = error
         }
-        if case .appended = answer {
-            delivery.failures = nil
-            delivery.unknownSince = nil
+        if case .appended = response {
+            state.failures = nil
+            state.unknownSince = nil
         }
-        if delivery.window.answered(request, answer, now: core.now), delivery.trouble == nil {
-            delivery.trouble = trouble
-        }
-        if let trouble,
-            core.learnsLeader(from: trouble, of: delivery.partition, in: delivery.topic)
+        if state.window.handleResponse(request, response, now: core.now), state.pendingError == nil
         {
-            meter.retried()
-            core.configuration.onRetry?(MillraceError(trouble))
-            return turnToNewLeader(delivery)
+            state.pendingError = failure
         }
-        if delivery.calls.isEmpty, let trouble = delivery.trouble {
-            pause(delivery, after: trouble)
+        if let failure,
+            core.updateLeader(from: failure, of: state.partition, in: state.topic)
+        {
+            meter.recordRetry()
+            core.configuration.onRetry?(MillraceError(failure))
+            return switchToNewLeader(state)
+        }
+        if state.inFlight.isEmpty, let failure = state.pendingError {
+            backOff(state, after: failure)
         } else {
-            advance(delivery)
+            advance(state)
         }
     }
 
     /// Returns the base offset in a produce response, or -1 if there is none.
     static func baseOffset(in bytes: ByteBuffer) throws(Failure) -> Int64 {
-        guard let answer = try? bytes.decoding(WireProduceResponse.self) else {
+        guard let response = try? bytes.decoding(WireProduceResponse.self) else {
             throw Failure(.networkException, "cannot decode the leader's produce response")
         }
-        guard let result = answer.results.first else { return -1 }
+        guard let result = response.results.first else { return -1 }
         guard result.error.isEmpty else {
             throw Failure(ErrorCode(name: result.error) ?? .unknownServerError, result.message)
         }
@@ -251,10 +256,10 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
     }
 
     /// Classifies the error of a produce request.
-    private static func answer(
-        _ error: Failure, isNumbered: Bool
-    ) -> SendWindow<Delivery.Batch>.Answer {
-        if isNumbered {
+    private static func response(
+        _ error: Failure, isIdempotent: Bool
+    ) -> SendWindow<PartitionSendState.Batch>.Response {
+        if isIdempotent {
             switch error.code {
             case .outOfOrderSequenceNumber, .unknownProducerID, .invalidProducerEpoch:
                 return .outOfSequence
@@ -266,15 +271,15 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
             }
         }
         guard FailureKind(error) == .permanent else {
-            return .refused(isOutcomeUnknown: error.leavesOutcomeUnknown)
+            return .retriable(isOutcomeUnknown: error.leavesOutcomeUnknown)
         }
         return .failed(
             MillraceError(error, isOutcomeUnknown: error.leavesOutcomeUnknown),
-            mayConcernOneBatch: error.code.map(mayConcernOneBatch) == true)
+            mayBeBatchSpecific: error.code.map(mayBeBatchSpecific) == true)
     }
 
     /// Returns whether a single batch can cause this error for the whole request.
-    private static func mayConcernOneBatch(_ code: ErrorCode) -> Bool {
+    private static func mayBeBatchSpecific(_ code: ErrorCode) -> Bool {
         switch code {
         case .messageTooLarge, .recordListTooLarge, .invalidRecord, .invalidTimestamp: true
         default: false
@@ -282,52 +287,52 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
     }
 
     /// Retries after a backoff, or as soon as the metadata has a newer leader.
-    private func pause(_ delivery: Delivery, after error: Failure) {
-        delivery.trouble = nil
-        let count = (delivery.failures?.count ?? 0) + 1
-        delivery.failures = (count, error)
-        meter.retried()
+    private func backOff(_ state: PartitionSendState, after error: Failure) {
+        state.pendingError = nil
+        let count = (state.failures?.count ?? 0) + 1
+        state.failures = (count, error)
+        meter.recordRetry()
         core.configuration.onRetry?(MillraceError(error))
-        if let unknown = unknownTopicError(delivery) {
-            delivery.window.fail(unknown)
-            return settle(delivery)
+        if let unknown = unknownTopicError(state) {
+            state.window.fail(unknown)
+            return completeBatches(state)
         }
         let mustRefresh = FailureKind(error) == .wrongServer
-        let pause = TimeAmount(core.backoff.pause(after: count))
-        let phase = delivery.phaseNumber + 1
-        delivery.begin(
+        let delay = TimeAmount(core.backoff.pause(after: count))
+        let phase = state.phaseNumber + 1
+        state.begin(
             .waiting(
-                core.eventLoop.scheduleTask(in: pause) {
+                core.eventLoop.scheduleTask(in: delay) {
                     // The loop still runs a timer that was cancelled by another timer with the same deadline.
-                    guard delivery.phaseNumber == phase else { return }
-                    guard mustRefresh else { return self.sendAgain(delivery) }
-                    let phase = delivery.begin(.refreshing)
+                    guard state.phaseNumber == phase else { return }
+                    guard mustRefresh else { return self.retry(state) }
+                    let phase = state.begin(.refreshing)
                     self.core.refresh { _ in
-                        if delivery.phaseNumber == phase { self.sendAgain(delivery) }
+                        if state.phaseNumber == phase { self.retry(state) }
                     }
                 }))
-        settle(delivery)
+        completeBatches(state)
         // Refresh immediately after the first failure, because the new leader is usually already elected.
-        if mustRefresh, count == 1 { core.seekSuccessors(of: delivery.leader?.address) }
+        if mustRefresh, count == 1 { core.discoverNewLeaders(of: state.leader?.address) }
     }
 
-    private func sendAgain(_ delivery: Delivery) {
-        delivery.begin(.sending)
-        advance(delivery)
+    private func retry(_ state: PartitionSendState) {
+        state.begin(.sending)
+        advance(state)
     }
 
     /// Returns an error if the topic has been unknown for `unknownTopicTimeout`.
-    private func unknownTopicError(_ delivery: Delivery) -> MillraceError? {
-        guard core.metadata.topicErrors[delivery.topic] == ErrorCode.unknownTopicOrPartition.name
+    private func unknownTopicError(_ state: PartitionSendState) -> MillraceError? {
+        guard core.metadata.topicErrors[state.topic] == ErrorCode.unknownTopicOrPartition.name
         else {
-            delivery.unknownSince = nil
+            state.unknownSince = nil
             return nil
         }
-        let since = delivery.unknownSince ?? core.now
-        delivery.unknownSince = since
-        guard since + .init(core.configuration.unknownTopicGrace) < core.now else { return nil }
+        let since = state.unknownSince ?? core.now
+        state.unknownSince = since
+        guard since + .init(core.configuration.unknownTopicTimeout) < core.now else { return nil }
         return ClientCore.unknownTopic(
-            delivery.topic, ErrorCode.unknownTopicOrPartition.name)
+            state.topic, ErrorCode.unknownTopicOrPartition.name)
     }
 
     // MARK: ClientObserver
@@ -341,14 +346,14 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
         for (topic, known) in core.metadata.topics {
             queue.setPartitionCount(known.partitions.count, of: topic)
         }
-        for delivery in Array(deliveries.values) where !delivery.window.isEmpty {
+        for state in Array(partitions.values) where !state.window.isEmpty {
             guard
-                let leader = core.metadata.leader(of: delivery.partition, in: delivery.topic),
-                leader.epoch > delivery.leader?.epoch ?? .none
+                let leader = core.metadata.leader(of: state.partition, in: state.topic),
+                leader.epoch > state.leader?.epoch ?? .none
             else { continue }
-            switch delivery.phase {
+            switch state.phase {
             case .sending, .waiting:
-                turnToNewLeader(delivery)
+                switchToNewLeader(state)
             case .refreshing:
                 break
             }
@@ -359,80 +364,85 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
     ///
     /// P17: a replaced leader commits nothing that its successor lacks. The batches may already be in the new leader's
     /// log.
-    private func turnToNewLeader(_ delivery: Delivery) {
-        delivery.giveUpCalls()
-        delivery.trouble = nil
+    private func switchToNewLeader(_ state: PartitionSendState) {
+        state.cancelRequests()
+        state.pendingError = nil
         // Reset the backoff, because the new leader may not have learned of its election yet.
-        delivery.failures?.count = 0
-        sendAgain(delivery)
+        state.failures?.count = 0
+        retry(state)
     }
 
     /// Refreshes the metadata if a request is overdue, because a stalled leader cannot report its replacement.
-    private func lookForNewLeaders() {
+    private func checkForStaleLeaders() {
         let now = core.now
-        let silent = deliveries.values.filter { $0.hasSilentCall(now: now) }
-        for delivery in silent { settle(delivery) }
-        guard leaderWatch.shouldAsk(because: silent.isEmpty ? nil : .cutOff, now: now) else {
+        let overdue = partitions.values.filter { $0.hasOverdueRequest(now: now) }
+        for state in overdue { completeBatches(state) }
+        guard
+            staleLeaderDetector.shouldRefresh(
+                because: overdue.isEmpty ? nil : .unreachable, now: now)
+        else {
             return
         }
-        for delivery in silent { if let leader = delivery.leader { core.doubt(leader.address) } }
+        for state in overdue { if let leader = state.leader { core.markSuspect(leader.address) } }
         core.refresh { _ in }
     }
 
     // MARK: Completion
 
     /// Fails the batches that have exceeded `deliveryTimeout`.
-    private func expire(_ delivery: Delivery) {
+    private func expire(_ state: PartitionSendState) {
         let timeout = configuration.deliveryTimeout
-        let reason = delivery.failures.map { "; last error: \($0.last.message)" } ?? ""
-        delivery.window.fail(
+        let reason = state.failures.map { "; last error: \($0.last.message)" } ?? ""
+        state.window.fail(
             createdUpTo: core.now - .init(timeout),
             MillraceError(.requestTimedOut, "not acknowledged within \(timeout)\(reason)"))
     }
 
     /// Fails all batches, because the producer has stopped.
-    private func close(_ delivery: Delivery) {
-        delivery.giveUpCalls()
-        delivery.begin(.sending)
-        delivery.window.fail(.closed)
-        settle(delivery)
+    private func close(_ state: PartitionSendState) {
+        state.cancelRequests()
+        state.begin(.sending)
+        state.window.fail(.closed)
+        completeBatches(state)
     }
 
     /// Reports the results of completed batches, and updates the partition's send capacity.
-    private func settle(_ delivery: Delivery) {
-        for (entry, result) in delivery.window.takeOver() {
+    private func completeBatches(_ state: PartitionSendState) {
+        for (entry, result) in state.window.takeCompleted() {
             report(
-                delivery, entry,
+                state, entry,
                 result.mapError { error in
                     entry.isOutcomeUnknown ? error.withUnknownOutcome : error
                 })
         }
         let now = core.now
-        let (room, isSlow) = (delivery.window.room, delivery.isSlow(now: now))
-        guard room != delivery.told.capacity || isSlow != delivery.told.isSlow else { return }
-        delivery.told = (room, isSlow)
-        if queue.setRoom(room, of: delivery.lane, isSlow: isSlow, now: now) {
+        let (capacity, isSlow) = (state.window.capacity, state.isSlow(now: now))
+        guard capacity != state.lastCapacity.capacity || isSlow != state.lastCapacity.isSlow else {
+            return
+        }
+        state.lastCapacity = (capacity, isSlow)
+        if queue.setCapacity(capacity, of: state.queueID, isSlow: isSlow, now: now) {
             core.eventLoop.execute { self.drain() }
         }
     }
 
     private func report(
-        _ delivery: Delivery, _ entry: SendWindow<Delivery.Batch>.Entry,
+        _ state: PartitionSendState, _ entry: SendWindow<PartitionSendState.Batch>.Entry,
         _ result: Result<Int64, MillraceError>
     ) {
-        meter.ended(entry, result, now: core.now)
+        meter.recordResult(entry, result, now: core.now)
         for (position, completion) in entry.batch.completions {
             completion(
                 result.map {
                     RecordMetadata(
-                        topic: delivery.topic, partition: delivery.partition,
+                        topic: state.topic, partition: state.partition,
                         offset: $0 < 0 ? $0 : $0 + Int64(position))
                 })
         }
         configuration.onDelivery?(
             DeliveryReport(
-                topic: delivery.topic, partition: delivery.partition,
+                topic: state.topic, partition: state.partition,
                 recordCount: entry.recordCount, bytes: entry.batch.accountedBytes, result: result))
-        queue.release(entry.batch, of: delivery.lane)
+        queue.release(entry.batch, of: state.queueID)
     }
 }

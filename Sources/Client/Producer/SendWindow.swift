@@ -25,12 +25,12 @@ struct SendWindow<Batch> {
     /// The number of batches that a broker remembers per producer.
     static var maxCount: Int { 5 }
     /// The largest request that a connection sends without interleaving it with others.
-    static var wholeRequestBytes: Int { 1 << 20 }
+    static var maxUninterleavedBytes: Int { 1 << 20 }
     /// How long a gap must persist before batches with an unknown outcome get new sequences.
     ///
     /// A cancelled request may still be in the broker's socket buffer. A broker that keeps responding for this long has
     /// read it.
-    static var proofOfGap: TimeAmount { .seconds(1) }
+    static var gapConfirmationTime: TimeAmount { .seconds(1) }
 
     /// The time without an acknowledgement after which the broker may have expired the producer.
     static var maxIdleTime: TimeAmount { .seconds(1) }
@@ -41,12 +41,12 @@ struct SendWindow<Batch> {
         let byteCount: Int
         let createdAt: NIODeadline
         /// `nil` before the first attempt, and always without idempotence.
-        fileprivate(set) var number: BatchNumber?
+        fileprivate(set) var sequence: EpochSequence?
         /// Whether an earlier attempt may have written the records.
         fileprivate(set) var isOutcomeUnknown = false
         fileprivate var state = State.waiting
         /// Whether the batch needs its own request, to isolate which batch a broker rejects.
-        fileprivate var goesAlone = false
+        fileprivate var mustSendAlone = false
 
         init(_ batch: Batch, recordCount: Int, byteCount: Int, createdAt: NIODeadline) {
             self.batch = batch
@@ -56,7 +56,7 @@ struct SendWindow<Batch> {
         }
 
         /// Whether a smaller request could overtake this one, so that nothing may be pipelined behind it.
-        fileprivate var mayBeOvertaken: Bool { byteCount > wholeRequestBytes }
+        fileprivate var mayBeOvertaken: Bool { byteCount > maxUninterleavedBytes }
 
         fileprivate var isWaiting: Bool { if case .waiting = state { true } else { false } }
 
@@ -70,37 +70,37 @@ struct SendWindow<Batch> {
         case waiting
         case sent(request: Int)
         /// The batch's outcome, which is reported after those of all earlier batches.
-        case over(Result<Int64, MillraceError>)
+        case completed(Result<Int64, MillraceError>)
     }
 
     private enum Mode {
-        case flowing
+        case pipelining
         /// `probe` is the in-flight request, if any, that tests whether the leader accepts batches.
-        case careful(probe: Int?)
+        case probing(probe: Int?)
     }
 
     /// The result of a request.
-    enum Answer {
+    enum Response {
         /// The base offset, or -1 if it is unknown.
         case appended(Int64)
         /// A retriable error.
-        case refused(isOutcomeUnknown: Bool)
+        case retriable(isOutcomeUnknown: Bool)
         /// The broker is missing an earlier batch, or does not know the producer.
         case outOfSequence
         /// A permanent error, which may be caused by only one of the request's batches.
-        case failed(MillraceError, mayConcernOneBatch: Bool)
+        case failed(MillraceError, mayBeBatchSpecific: Bool)
     }
 
     /// The batches, oldest first.
     var entries: [Entry] = []
     /// Whether the current batches have sequence numbers.
-    private(set) var isNumbered = false
-    private var mode = Mode.careful(probe: nil)
-    private var requestsUnderWay = 0
+    private(set) var isIdempotent = false
+    private var mode = Mode.probing(probe: nil)
+    private var requestsInFlight = 0
     private var lastRequest = 0
-    private var numbers = BatchNumbers()
+    private var sequences = SequenceCounter()
     /// The sequence that the broker expects next; `nil` after a batch with an unknown outcome has been removed.
-    private var logEnd: BatchNumber? = BatchNumber(epoch: 0, sequence: 0)
+    private var expectedSequence: EpochSequence? = EpochSequence(epoch: 0, sequence: 0)
     /// When a broker first reported a gap before the oldest batch.
     private var gapSeenAt: NIODeadline?
     private var acknowledgedAt = NIODeadline.distantPast
@@ -111,20 +111,20 @@ struct SendWindow<Batch> {
     var isEmpty: Bool { entries.isEmpty }
 
     /// What the accumulator may add.
-    var room: Accumulator.Room {
-        if entries.isEmpty { return .anything }
-        guard isNumbered, case .flowing = mode, !isSaturated else { return .nothing }
+    var capacity: RecordAccumulator.SendCapacity {
+        if entries.isEmpty { return .anyBatch }
+        guard isIdempotent, case .pipelining = mode, !isSaturated else { return .blocked }
         return .fullBatches(Self.maxCount - entries.count)
     }
 
     /// Appends batches.
     ///
     /// - Parameter isIdempotent: Whether there is a producer id. Takes effect only if the window is empty.
-    mutating func append(_ new: some Collection<Entry>, isNumbered: Bool) {
+    mutating func append(_ new: some Collection<Entry>, isIdempotent: Bool) {
         if entries.isEmpty {
-            self.isNumbered = isNumbered && !isOutOfEpochs
+            self.isIdempotent = isIdempotent && !isOutOfEpochs
             if let first = new.first, first.createdAt > acknowledgedAt + Self.maxIdleTime {
-                mode = .careful(probe: nil)
+                mode = .probing(probe: nil)
             }
         }
         entries.append(contentsOf: new)
@@ -135,8 +135,8 @@ struct SendWindow<Batch> {
 
     /// Whether `next` has something to send.
     var hasNext: Bool {
-        if requestsUnderWay > 0 {
-            guard isNumbered, case .flowing = mode,
+        if requestsInFlight > 0 {
+            guard isIdempotent, case .pipelining = mode,
                 !entries.contains(where: { $0.mayBeOvertaken && $0.request != nil })
             else { return false }
         }
@@ -146,18 +146,18 @@ struct SendWindow<Batch> {
     /// Starts the next request and returns its id and its range of `entries`.
     mutating func next() -> (request: Int, batches: Range<Int>)? {
         guard hasNext else { return nil }
-        if requestsUnderWay == 0 { takeBackNumbers() }
+        if requestsInFlight == 0 { reclaimSequences() }
         guard let first = entries.firstIndex(where: \.isWaiting) else { return nil }
         let end = endOfRequest(from: first)
-        if isNumbered {
-            for index in first..<end where entries[index].number == nil {
-                entries[index].number = numbers.take(entries[index].recordCount)
+        if isIdempotent {
+            for index in first..<end where entries[index].sequence == nil {
+                entries[index].sequence = sequences.take(entries[index].recordCount)
             }
         }
         lastRequest += 1
-        requestsUnderWay += 1
+        requestsInFlight += 1
         for index in first..<end { entries[index].state = .sent(request: lastRequest) }
-        if case .careful = mode { mode = .careful(probe: lastRequest) }
+        if case .probing = mode { mode = .probing(probe: lastRequest) }
         return (lastRequest, first..<end)
     }
 
@@ -165,36 +165,38 @@ struct SendWindow<Batch> {
     private func endOfRequest(from first: Int) -> Int {
         var end = first + 1
         var byteCount = entries[first].byteCount
-        guard mayHaveCompany(entries[first]) else { return end }
-        while end < entries.count, entries[end].isWaiting, mayHaveCompany(entries[end]) {
+        guard canShareRequest(entries[first]) else { return end }
+        while end < entries.count, entries[end].isWaiting, canShareRequest(entries[end]) {
             byteCount += entries[end].byteCount
-            if isNumbered, byteCount > Self.wholeRequestBytes { break }
+            if isIdempotent, byteCount > Self.maxUninterleavedBytes { break }
             end += 1
         }
         return end
     }
 
-    private func mayHaveCompany(_ entry: Entry) -> Bool {
-        guard isNumbered else { return !entry.goesAlone }
+    private func canShareRequest(_ entry: Entry) -> Bool {
+        guard isIdempotent else { return !entry.mustSendAlone }
         // If the batch is already in the log, its offset would not be contiguous with those of the others.
-        guard case .flowing = mode, !entry.isOutcomeUnknown else { return false }
-        return !entry.goesAlone
+        guard case .pipelining = mode, !entry.isOutcomeUnknown else { return false }
+        return !entry.mustSendAlone
     }
 
     /// Reclaims the sequences of batches that are certainly not in the log, while nothing is in flight.
-    private mutating func takeBackNumbers() {
-        guard isNumbered, var end = logEnd else { return }
+    private mutating func reclaimSequences() {
+        guard isIdempotent, var end = expectedSequence else { return }
         for entry in entries {
-            if case .over(.success) = entry.state {
-                if let number = entry.number, number.epoch == end.epoch {
-                    end = number.after(entry.recordCount)
+            if case .completed(.success) = entry.state {
+                if let sequence = entry.sequence, sequence.epoch == end.epoch {
+                    end = sequence.after(entry.recordCount)
                 }
-            } else if entry.isOutcomeUnknown, !BrokenRule.renumberUnknown.isBroken {
+            } else if entry.isOutcomeUnknown, !BrokenRule.renumberUnknown.isEnabled {
                 return
             }
         }
-        for index in entries.indices where entries[index].isWaiting { entries[index].number = nil }
-        numbers.takeBack(to: end)
+        for index in entries.indices where entries[index].isWaiting {
+            entries[index].sequence = nil
+        }
+        sequences.rewind(to: end)
     }
 
     // MARK: Responses
@@ -203,59 +205,62 @@ struct SendWindow<Batch> {
     ///
     /// - Returns: Whether to back off before retrying, which is false if the request failed only because an earlier one
     ///   did.
-    mutating func answered(_ request: Int, _ answer: Answer, now: NIODeadline) -> Bool {
+    mutating func handleResponse(_ request: Int, _ response: Response, now: NIODeadline) -> Bool {
         let batches = entries.indices.filter { entries[$0].request == request }
         guard !batches.isEmpty else { return false }
-        requestsUnderWay -= 1
+        requestsInFlight -= 1
         let gapSeenAt = self.gapSeenAt.take()
-        switch answer {
+        switch response {
         case .appended(var offset):
             for index in batches {
-                entries[index].state = .over(.success(offset))
+                entries[index].state = .completed(.success(offset))
                 if offset >= 0 { offset += Int64(entries[index].recordCount) }
             }
             acknowledgedAt = now
-            if requestsUnderWay == 0 { mode = .flowing }
+            if requestsInFlight == 0 { mode = .pipelining }
             return false
-        case .refused(let isOutcomeUnknown):
+        case .retriable(let isOutcomeUnknown):
             for index in batches {
                 entries[index].state = .waiting
                 if isOutcomeUnknown { entries[index].isOutcomeUnknown = true }
             }
-            mode = .careful(probe: nil)
+            mode = .probing(probe: nil)
             return true
         case .outOfSequence:
             for index in batches { entries[index].state = .waiting }
-            guard case .careful(let probe) = mode, probe == request else {
-                mode = .careful(probe: nil)
+            guard case .probing(let probe) = mode, probe == request else {
+                mode = .probing(probe: nil)
                 return false
             }
-            mode = .careful(probe: nil)
-            noteGap(since: gapSeenAt ?? now, now: now)
+            mode = .probing(probe: nil)
+            handleGap(since: gapSeenAt ?? now, now: now)
             return true
-        case .failed(let error, let mayConcernOneBatch):
+        case .failed(let error, let mayBeBatchSpecific):
             for index in batches {
-                if mayConcernOneBatch, batches.count > 1 {
+                if mayBeBatchSpecific, batches.count > 1 {
                     entries[index].state = .waiting
-                    entries[index].goesAlone = true
+                    entries[index].mustSendAlone = true
                 } else {
                     if error.isOutcomeUnknown { entries[index].isOutcomeUnknown = true }
-                    entries[index].state = .over(.failure(error))
+                    entries[index].state = .completed(.failure(error))
                 }
             }
-            mode = .careful(probe: nil)
+            mode = .probing(probe: nil)
             return false
         }
     }
 
     /// Handles a sequence gap that the broker reported for the oldest batch, sent alone.
-    private mutating func noteGap(since start: NIODeadline, now: NIODeadline) {
-        guard start + Self.proofOfGap <= now || !entries.contains(where: \.isOutcomeUnknown) else {
+    private mutating func handleGap(since start: NIODeadline, now: NIODeadline) {
+        guard
+            start + Self.gapConfirmationTime <= now || !entries.contains(where: \.isOutcomeUnknown)
+        else {
             gapSeenAt = start
             return
         }
-        if let oldest = entries.first, oldest.isWaiting, oldest.isOutcomeUnknown, let logEnd,
-            oldest.number == logEnd
+        if let oldest = entries.first, oldest.isWaiting, oldest.isOutcomeUnknown,
+            let expectedSequence,
+            oldest.sequence == expectedSequence
         {
             // No earlier batch is missing, so the broker may have this batch without its producer state, for example
             // after compaction. New sequences would write this batch and the following ones twice.
@@ -265,29 +270,31 @@ struct SendWindow<Batch> {
                 isOutcomeUnknown: true)
             for index in entries.indices
             where entries[index].isWaiting && entries[index].isOutcomeUnknown {
-                entries[index].state = .over(.failure(error))
+                entries[index].state = .completed(.failure(error))
             }
             return
         }
-        if numbers.beginEpoch() {
-            logEnd = numbers.next
+        if sequences.bumpEpoch() {
+            expectedSequence = sequences.next
         } else {
             // All 32,767 epochs are used up, so the partition continues without idempotence.
             isOutOfEpochs = true
-            isNumbered = false
+            isIdempotent = false
         }
-        for index in entries.indices where entries[index].isWaiting { entries[index].number = nil }
+        for index in entries.indices where entries[index].isWaiting {
+            entries[index].sequence = nil
+        }
     }
 
     /// Requeues the in-flight batches with an unknown outcome, and ignores their responses.
-    mutating func giveUpRequests() {
+    mutating func abandonRequests() {
         for index in entries.indices {
             guard entries[index].request != nil else { continue }
             entries[index].state = .waiting
             entries[index].isOutcomeUnknown = true
         }
-        requestsUnderWay = 0
-        mode = .careful(probe: nil)
+        requestsInFlight = 0
+        mode = .probing(probe: nil)
     }
 
     // MARK: Completion
@@ -298,27 +305,27 @@ struct SendWindow<Batch> {
     ) {
         for index in entries.indices
         where entries[index].isWaiting && entries[index].createdAt <= time {
-            entries[index].state = .over(.failure(error()))
+            entries[index].state = .completed(.failure(error()))
         }
     }
 
     /// Removes and returns the completed batches at the front of the window.
-    mutating func takeOver() -> [(entry: Entry, result: Result<Int64, MillraceError>)] {
-        var over: [(entry: Entry, result: Result<Int64, MillraceError>)] = []
+    mutating func takeCompleted() -> [(entry: Entry, result: Result<Int64, MillraceError>)] {
+        var completed: [(entry: Entry, result: Result<Int64, MillraceError>)] = []
         for entry in entries {
-            guard case .over(let result) = entry.state else { break }
-            over.append((entry, result))
+            guard case .completed(let result) = entry.state else { break }
+            completed.append((entry, result))
             switch result {
             case .success:
-                if let number = entry.number, number.epoch == numbers.next.epoch {
-                    logEnd = number.after(entry.recordCount)
+                if let sequence = entry.sequence, sequence.epoch == sequences.next.epoch {
+                    expectedSequence = sequence.after(entry.recordCount)
                 }
             case .failure:
-                if entry.isOutcomeUnknown { logEnd = nil }
+                if entry.isOutcomeUnknown { expectedSequence = nil }
             }
         }
-        entries.removeFirst(over.count)
+        entries.removeFirst(completed.count)
         if entries.isEmpty { isSaturated = false }
-        return over
+        return completed
     }
 }

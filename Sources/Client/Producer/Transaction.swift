@@ -1,6 +1,4 @@
 import DataProtos
-import Essentials
-import NIOCore
 import SwiftProtobuf
 import Synchronization
 
@@ -11,7 +9,7 @@ public final class Transaction: Sendable {
     private final class Outcome: Sendable {
         let state = Mutex<(isEmpty: Bool, firstError: MillraceError?)>((true, nil))
 
-        func note(_ error: MillraceError?) {
+        func record(_ error: MillraceError?) {
             state.withLock { $0 = (false, $0.firstError ?? error) }
         }
     }
@@ -25,18 +23,19 @@ public final class Transaction: Sendable {
     init(_ token: TransactionToken, client: MillraceClient, configuration: ProducerConfiguration)
         throws(MillraceError)
     {
-        var own = configuration
-        own.onDelivery = { [outcome] report in
+        var producerConfiguration = configuration
+        producerConfiguration.onDelivery = { [outcome] report in
             if case .failure(let error) = report.result {
-                outcome.note(error)
+                outcome.record(error)
             } else {
-                outcome.note(nil)
+                outcome.record(nil)
             }
             configuration.onDelivery?(report)
         }
         self.token = token
         core = client.core
-        producer = try Producer(client: client, configuration: own, transaction: token)
+        producer = try Producer(
+            client: client, configuration: producerConfiguration, transaction: token)
     }
 
     /// Adds a record, waiting only for buffer space; the commit waits for all records.
@@ -66,7 +65,7 @@ public final class Transaction: Sendable {
     ///   `CLIENT_CLOSED` or `CANCELLED`.
     public func commit(_ offsets: [GroupOffset], of consumer: Consumer) async throws(MillraceError)
     {
-        guard let membership = consumer.membership else { throw Consumer.noGroup }
+        guard let membership = consumer.membership else { throw Consumer.notInGroup }
         do throws(MillraceError) {
             let commit: WireCommitOffsetsRequest = try await consumer.core.wait { done in
                 done(membership.transactionalCommit(of: offsets))
@@ -76,9 +75,9 @@ public final class Transaction: Sendable {
                 WireTransactionOffsetsRequest.with {
                     ($0.producer, $0.commit) = (token.wire, commit)
                 })
-            outcome.note(nil)
+            outcome.record(nil)
         } catch {
-            outcome.note(error)
+            outcome.record(error)
             throw error
         }
     }
@@ -97,7 +96,7 @@ public final class Transaction: Sendable {
             code: error.code, message: error.message, isRetriable: error.isRetriable)
     }
 
-    func abandon() async { await producer.abandon() }
+    func closeImmediately() async { await producer.closeImmediately() }
 }
 
 extension GroupMembership {
@@ -111,10 +110,10 @@ extension GroupMembership {
                     "set the consumer's autoCommitInterval to nil to commit in transactions"))
         }
         let names = offsets.map(\.topicPartition)
-        let lost = takeLostWork().intersection(names).union(
+        let lost = takeLostUncommitted().intersection(names).union(
             offsets.filter(isOutdated).map(\.topicPartition))
         guard lost.isEmpty, !memberID.isEmpty else {
-            return .failure(Self.loss(of: lost.isEmpty ? names : lost.sorted()))
+            return .failure(Self.partitionsLostError(for: lost.isEmpty ? names : lost.sorted()))
         }
         return .success(
             .with {

@@ -33,9 +33,9 @@ public struct TransactionToken: Sendable, Hashable, Codable {
 /// The first transaction fences any previous producer with the same id and aborts its open transaction. The id should
 /// therefore identify the task rather than the process, such as `billing-3`.
 public final class TransactionalProducer: Sendable {
-    private enum Standing {
+    private enum State {
         /// A new epoch must be requested, passing the previous token if there is one.
-        case unsure(TransactionToken?)
+        case uninitialized(TransactionToken?)
         case ready(TransactionToken)
         /// A transaction is running or prepared, with its token once that is known.
         case busy(TransactionToken?)
@@ -45,7 +45,7 @@ public final class TransactionalProducer: Sendable {
     private let client: MillraceClient
     private let timeout: Duration
     private let configuration: ProducerConfiguration
-    private let standing = Mutex(Standing.unsure(nil))
+    private let state = Mutex(State.uninitialized(nil))
 
     /// Creates a transactional producer, without contacting the coordinator yet.
     ///
@@ -57,7 +57,7 @@ public final class TransactionalProducer: Sendable {
         configuration: ProducerConfiguration = .init()
     ) throws(MillraceError) {
         try configuration.validate()
-        guard configuration.numbersBatches, !transactionalID.isEmpty, timeout >= .milliseconds(1)
+        guard configuration.usesIdempotence, !transactionalID.isEmpty, timeout >= .milliseconds(1)
         else {
             throw .invalidArgument("transactions need an id, a timeout, Acks.all and isIdempotent")
         }
@@ -78,7 +78,7 @@ public final class TransactionalProducer: Sendable {
     {
         let (result, transaction) = try await run(body)
         if transaction.isEmpty {
-            standing.withLock { $0 = .ready(transaction.token) }
+            state.withLock { $0 = .ready(transaction.token) }
         } else {
             try await commit(transaction.token)
         }
@@ -96,7 +96,7 @@ public final class TransactionalProducer: Sendable {
     {
         let transaction = try await run(body).1
         guard transaction.isEmpty else { return transaction.token }
-        standing.withLock { $0 = .ready(transaction.token) }
+        state.withLock { $0 = .ready(transaction.token) }
         return nil
     }
 
@@ -132,26 +132,26 @@ public final class TransactionalProducer: Sendable {
             try await open.finish()
             return (result, open)
         } catch {
-            await transaction?.abandon()
+            await transaction?.closeImmediately()
             // Use a new task, because this one may be cancelled. If the abort fails, the next transaction aborts.
-            let refusal = await Task { () -> MillraceError? in
+            let abortError = await Task { () -> MillraceError? in
                 do throws(MillraceError) { try await abort(token) } catch { return error }
                 return nil
             }.value
             // Prefer the coordinator's error, because a partition reports only an outdated epoch.
-            if let refusal, refusal.code == .producerFenced, error is MillraceError {
-                throw refusal
+            if let abortError, abortError.code == .producerFenced, error is MillraceError {
+                throw abortError
             }
             throw error
         }
     }
 
     private func begin() async throws(MillraceError) -> TransactionToken {
-        let last = standing.withLock { standing in
-            let last = standing
+        let last = state.withLock { state in
+            let last = state
             switch last {
-            case .unsure: standing = .busy(nil)
-            case .ready(let token): standing = .busy(token)
+            case .uninitialized: state = .busy(nil)
+            case .ready(let token): state = .busy(token)
             case .busy: break
             }
             return last
@@ -162,22 +162,22 @@ public final class TransactionalProducer: Sendable {
         case .busy:
             throw .invalidArgument(
                 "this producer already has a running or prepared transaction; end it first")
-        case .unsure(let earlier):
+        case .uninitialized(let previous):
             var request = WireInitializeTransactionsRequest()
             request.transactionalID = transactionalID
             request.timeoutMs = Int32(clamping: timeout.milliseconds)
-            if let earlier {
+            if let previous {
                 (request.producerID, request.producerEpoch) = (
-                    earlier.producerID, Int32(earlier.epoch)
+                    previous.producerID, Int32(previous.epoch)
                 )
             }
             do throws(MillraceError) {
                 let token = TransactionToken(
                     try await client.core.callTransactions("Initialize", request))
-                standing.withLock { $0 = .busy(token) }
+                state.withLock { $0 = .busy(token) }
                 return token
             } catch {
-                standing.withLock { $0 = last }
+                state.withLock { $0 = last }
                 throw error
             }
         }
@@ -186,16 +186,17 @@ public final class TransactionalProducer: Sendable {
     private func end(_ token: TransactionToken, _ outcome: WireTransactionOutcome)
         async throws(MillraceError)
     {
-        func goOn(_ next: Standing) {
-            standing.withLock { if case .busy(token) = $0 { $0 = next } }
+        func transition(_ next: State) {
+            state.withLock { if case .busy(token) = $0 { $0 = next } }
         }
         let request = WireEndTransactionRequest.with {
             ($0.producer, $0.outcome) = (token.wire, outcome)
         }
         do throws(MillraceError) {
-            goOn(.ready(TransactionToken(try await client.core.callTransactions("End", request))))
+            transition(
+                .ready(TransactionToken(try await client.core.callTransactions("End", request))))
         } catch {
-            goOn(.unsure(token))
+            transition(.uninitialized(token))
             // Only these errors prove that the transaction did not commit.
             let isCertain = [ErrorCode.invalidProducerEpoch, .invalidTransactionState].contains {
                 MillraceError.Code($0) == error.code
@@ -207,9 +208,9 @@ public final class TransactionalProducer: Sendable {
 
 extension ClientCore {
     /// Sends a `millrace.v1.Transactions` request to any broker, with retries.
-    func callTransactions<Answer: Message & Sendable>(
+    func callTransactions<Response: Message & Sendable>(
         _ method: String, _ request: some Message & Sendable, timeout: Duration? = nil
-    ) async throws(MillraceError) -> Answer {
+    ) async throws(MillraceError) -> Response {
         try await callAny(
             MethodPath.transactions + method, request, timeout: timeout,
             attemptTimeout: .seconds(6))

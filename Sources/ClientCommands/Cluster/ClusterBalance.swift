@@ -7,36 +7,36 @@ struct ClusterBalance {
     let load: ClusterLoadDescription
 
     /// Extracts one load metric; brokers that have not reported it are excluded from the mean.
-    private typealias Measure = @Sendable (BrokerLoadDescription) -> Int64?
+    private typealias LoadMetric = @Sendable (BrokerLoadDescription) -> Int64?
 
-    private static let leaders: Measure = { Int64($0.leaders) }
-    private static let replicas: Measure = { Int64($0.replicas) }
-    private static let bytes: Measure = { $0.measured?.bytes }
-    private static let bytesIn: Measure = { $0.measured?.bytesIn }
-    private static let bytesOut: Measure = { $0.measured?.bytesOut }
-    private static let requests: Measure = { $0.measured?.requests }
+    private static let leaders: LoadMetric = { Int64($0.leaders) }
+    private static let replicas: LoadMetric = { Int64($0.replicas) }
+    private static let bytes: LoadMetric = { $0.metrics?.bytes }
+    private static let bytesIn: LoadMetric = { $0.metrics?.bytesIn }
+    private static let bytesOut: LoadMetric = { $0.metrics?.bytesOut }
+    private static let requests: LoadMetric = { $0.metrics?.requests }
 
     /// Returns a broker's relative deviation from the mean (0.5 is 50% above), or `nil` without data.
-    private func skew(_ measure: Measure, of broker: BrokerLoadDescription) -> Double? {
-        let values = load.brokers.compactMap(measure).map { Double($0) }
+    private func skew(_ metric: LoadMetric, of broker: BrokerLoadDescription) -> Double? {
+        let values = load.brokers.compactMap(metric).map { Double($0) }
         let mean = values.reduce(0, +) / Double(max(1, values.count))
-        guard mean > 0, let own = measure(broker) else { return nil }
+        guard mean > 0, let own = metric(broker) else { return nil }
         return Double(own) / mean - 1
     }
 
     private func cell(
-        _ measure: Measure, of broker: BrokerLoadDescription,
+        _ metric: LoadMetric, of broker: BrokerLoadDescription,
         _ text: (Int64) -> String = { "\($0)" }
     ) -> String {
-        guard let value = measure(broker) else { return "-" }
+        guard let value = metric(broker) else { return "-" }
         // Deviations below 5% are not shown.
-        guard let skew = skew(measure, of: broker), abs(skew) >= 0.05 else { return text(value) }
+        guard let skew = skew(metric, of: broker), abs(skew) >= 0.05 else { return text(value) }
         let percent = Int(min(abs(skew) * 100, 1e6).rounded())
         return "\(text(value)) (\(skew < 0 ? "-" : "+")\(percent)%)"
     }
 
     private func diskUse(of broker: BrokerLoadDescription) -> Double? {
-        guard let measured = broker.measured, measured.diskTotalBytes > 0 else { return nil }
+        guard let measured = broker.metrics, measured.diskTotalBytes > 0 else { return nil }
         return 1 - Double(measured.diskFreeBytes) / Double(measured.diskTotalBytes)
     }
 
@@ -54,25 +54,26 @@ struct ClusterBalance {
         printResult(
             output,
             json: .object([
-                ("brokers", .array(load.brokers.map(json))), ("balancing", .string(load.balancing)),
-            ]), text: table.lines + ["", load.balancing])
+                ("brokers", .array(load.brokers.map(json))),
+                ("balancing", .string(load.balancerStatus)),
+            ]), text: table.lines + ["", load.balancerStatus])
     }
 
     private func json(_ broker: BrokerLoadDescription) -> JSONValue {
         func number(_ value: Double?) -> JSONValue { value.map { .number($0) } ?? .null }
-        let skews: [(String, Measure)] = [
+        let skews: [(String, LoadMetric)] = [
             ("leaders", Self.leaders), ("replicas", Self.replicas), ("bytes", Self.bytes),
             ("bytesIn", Self.bytesIn), ("bytesOut", Self.bytesOut), ("requests", Self.requests),
         ]
         return .object([
             ("id", JSONValue(broker.id)), ("rack", JSONValue(broker.rack)),
             ("leaders", JSONValue(broker.leaders)), ("replicas", JSONValue(broker.replicas)),
-            ("bytes", JSONValue(broker.measured?.bytes)),
-            ("bytesIn", JSONValue(broker.measured?.bytesIn)),
-            ("bytesOut", JSONValue(broker.measured?.bytesOut)),
-            ("requests", JSONValue(broker.measured?.requests)),
-            ("diskTotalBytes", JSONValue(broker.measured?.diskTotalBytes)),
-            ("diskFreeBytes", JSONValue(broker.measured?.diskFreeBytes)),
+            ("bytes", JSONValue(broker.metrics?.bytes)),
+            ("bytesIn", JSONValue(broker.metrics?.bytesIn)),
+            ("bytesOut", JSONValue(broker.metrics?.bytesOut)),
+            ("requests", JSONValue(broker.metrics?.requests)),
+            ("diskTotalBytes", JSONValue(broker.metrics?.diskTotalBytes)),
+            ("diskFreeBytes", JSONValue(broker.metrics?.diskFreeBytes)),
             ("skew", .object(skews.map { ($0.0, number(skew($0.1, of: broker))) })),
         ])
     }

@@ -29,7 +29,7 @@ struct ClusterChangesCommand: AsyncParsableCommand {
         }
         var table = Table("TIME", "KIND", "CHANGE")
         for change in changes {
-            table.add(ClockText.timestamp(change.timestamp), change.kind, change.sentence)
+            table.add(TimeFormat.timestamp(change.timestamp), change.kind, change.message)
         }
         printResult(
             output.output,
@@ -38,8 +38,8 @@ struct ClusterChangesCommand: AsyncParsableCommand {
                     .object([
                         ("offset", JSONValue(change.offset)),
                         ("timestamp", JSONValue(change.timestamp)), ("kind", .string(change.kind)),
-                        ("summary", .string(change.sentence)), ("topic", JSONValue(change.topic)),
-                        ("node", JSONValue(change.node)), ("isWarning", .bool(change.isTrouble)),
+                        ("message", .string(change.message)), ("topic", JSONValue(change.topic)),
+                        ("node", JSONValue(change.node)), ("isProblem", .bool(change.isProblem)),
                     ])
                 }), text: table.lines)
     }

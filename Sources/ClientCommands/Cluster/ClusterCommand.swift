@@ -41,24 +41,27 @@ struct ClusterNodesCommand: AsyncParsableCommand {
         }
         let view = try await client.withClient(notice: nil) { client in
             let admin = Admin(client: client)
-            let finding = try await LeaderInquiry(admin: admin).ask { limit throws(MillraceError) in
+            let result = try await ActiveControllerQuery(admin: admin).run {
+                limit throws(MillraceError) in
                 (
                     try await admin.describeCluster(timeout: limit),
                     try await admin.describeQuorum(timeout: limit)
                 )
             }
-            switch finding {
-            case .answered((let cluster, let quorum)):
+            switch result {
+            case .response((let cluster, let quorum)):
                 return ClusterView(
-                    cluster: cluster, silentVoters: Set(quorum.silentVoters.map(\.id)),
-                    survey: try await admin.surveyNodes())
-            case .leaderless(let survey):
-                return ClusterView(cluster: survey.cluster, silentVoters: nil, survey: survey)
+                    cluster: cluster, unreachableVoters: Set(quorum.unreachableVoters.map(\.id)),
+                    clusterStatus: try await admin.describeNodes())
+            case .leaderless(let clusterStatus):
+                return ClusterView(
+                    cluster: clusterStatus.cluster, unreachableVoters: nil,
+                    clusterStatus: clusterStatus)
             }
         }
         view.print(output.output)
         if view.cluster.activeController == nil {
-            throw CommandFailure(LostQuorum(survey: view.survey).summary)
+            throw CommandFailure(LeaderlessQuorumReport(clusterStatus: view.clusterStatus).summary)
         }
     }
 }
@@ -67,23 +70,24 @@ struct ClusterNodesCommand: AsyncParsableCommand {
 struct ClusterView {
     let cluster: ClusterDescription
     /// The voters without recent contact to the active controller, or `nil` if there is no active controller.
-    let silentVoters: Set<Int32>?
-    let survey: ClusterSurvey
+    let unreachableVoters: Set<Int32>?
+    let clusterStatus: ClusterStatus
 
     private func report(of node: NodeDescription) -> NodeReport? {
-        survey.reports.first { $0.role == node.role && $0.id == node.id }
+        clusterStatus.reports.first { $0.role == node.role && $0.id == node.id }
     }
 
     private func state(of node: NodeDescription) -> String {
-        let answers = report(of: node) != nil
-        switch (node.role, silentVoters) {
-        case (.controller, let silent?):
+        let isReachable = report(of: node) != nil
+        switch (node.role, unreachableVoters) {
+        case (.controller, let unreachable?):
             if node.id == cluster.activeController { return "active" }
-            return answers || !silent.contains(node.id) ? "standby" : "unreachable"
+            return isReachable || !unreachable.contains(node.id) ? "standby" : "unreachable"
         case (.controller, nil):
-            let voter = survey.voters.first { $0.id == node.id }
-            return voter.map { LostQuorum(survey: survey).state(of: $0) } ?? "unreachable"
-        case (.broker, nil) where !answers: return "unreachable"
+            let voter = clusterStatus.voters.first { $0.id == node.id }
+            return voter.map { LeaderlessQuorumReport(clusterStatus: clusterStatus).state(of: $0) }
+                ?? "unreachable"
+        case (.broker, nil) where !isReachable: return "unreachable"
         case (.broker, _):
             return (node.isFenced == true ? "fenced" : "serving")
                 + (node.isCordoned ? ", cordoned" : "")
@@ -94,7 +98,7 @@ struct ClusterView {
         if let active = cluster.activeController {
             return "Cluster \(cluster.clusterID), active controller \(active)"
         }
-        let source = survey.best.map {
+        let source = clusterStatus.mostRecent.map {
             "; showing the metadata of \($0.role.rawValue) \($0.id) at offset \($0.metadataOffset)"
         }
         return "Cluster \(cluster.clusterID), no active controller\(source ?? "")"
@@ -102,7 +106,7 @@ struct ClusterView {
 
     /// The problems that the nodes report, one per line.
     private var problems: [String] {
-        survey.reports.sorted { $0.id < $1.id }.flatMap { report in
+        clusterStatus.reports.sorted { $0.id < $1.id }.flatMap { report in
             report.problems.map { "\(report.role.rawValue) \(report.id): \($0)" }
         }
     }
@@ -116,7 +120,10 @@ struct ClusterView {
                 state(of: node), node.leaders.map { "\($0)" } ?? "-",
                 node.replicas.map { "\($0)" } ?? "-", node.offlineReplicas.map { "\($0)" } ?? "-")
         }
-        let notes = problems + (silentVoters == nil ? LostQuorum(survey: survey).advice : [])
+        let notes =
+            problems
+            + (unreachableVoters == nil
+                ? LeaderlessQuorumReport(clusterStatus: clusterStatus).advice : [])
         printResult(
             output,
             json: .object([

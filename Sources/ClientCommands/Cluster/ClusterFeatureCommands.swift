@@ -46,7 +46,7 @@ struct ClusterUpgradeCommand: AsyncParsableCommand {
             valueName: "n"))
     var level: Int32?
 
-    @OptionGroup var trial: DryRunOptions
+    @OptionGroup var dryRunOptions: DryRunOptions
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
@@ -60,7 +60,7 @@ struct ClusterUpgradeCommand: AsyncParsableCommand {
             let admin = Admin(client: client)
             let before = try await admin.describeFeatures()
             let after = try await admin.updateFeature(
-                Self.feature, to: level, validateOnly: trial.dryRun)
+                Self.feature, to: level, validateOnly: dryRunOptions.dryRun)
             return (Self.level(in: before), Self.level(in: after))
         }
         let name = Self.feature
@@ -68,10 +68,10 @@ struct ClusterUpgradeCommand: AsyncParsableCommand {
             output.output,
             json: .object([
                 ("feature", .string(name)), ("before", JSONValue(before)),
-                ("level", JSONValue(after)), ("dryRun", .bool(trial.dryRun)),
+                ("level", JSONValue(after)), ("dryRun", .bool(dryRunOptions.dryRun)),
             ]),
             text: [
-                trial.dryRun
+                dryRunOptions.dryRun
                     ? "\(name) is \(text(before)) and the upgrade is valid; nothing was changed"
                     : before == after
                         ? "\(name) is already \(text(after))"

@@ -21,20 +21,23 @@ struct ClusterHealthCommand: AsyncParsableCommand {
     func run() async throws {
         let health = try await client.withClient(notice: nil) { client in
             let admin = Admin(client: client)
-            let finding = try await LeaderInquiry(admin: admin).ask { limit throws(MillraceError) in
+            let result = try await ActiveControllerQuery(admin: admin).run {
+                limit throws(MillraceError) in
                 (
                     try await admin.describeCluster(timeout: limit),
                     try await admin.describeQuorum(timeout: limit)
                 )
             }
-            switch finding {
-            case .leaderless(let survey):
-                return HealthSummary(sentence: LostQuorum(survey: survey).summary, isGood: false)
-            case .answered((let cluster, let quorum)):
+            switch result {
+            case .leaderless(let clusterStatus):
+                return HealthSummary(
+                    message: LeaderlessQuorumReport(clusterStatus: clusterStatus).summary,
+                    isHealthy: false)
+            case .response((let cluster, let quorum)):
                 let down = cluster.nodes.filter { $0.role == .broker && $0.isFenced == true }
                 var facts = HealthSummary.Facts()
                 facts.controllers = cluster.nodes.count { $0.role == .controller }
-                facts.silentVoters = quorum.silentVoters.map(\.id).sorted()
+                facts.silentVoters = quorum.unreachableVoters.map(\.id).sorted()
                 facts.brokers = cluster.nodes.count { $0.role == .broker }
                 facts.fencedBrokers = down.map(\.id)
                 facts.fencedHaveReplicas = down.contains { $0.replicas ?? 0 > 0 }
@@ -42,24 +45,25 @@ struct ClusterHealthCommand: AsyncParsableCommand {
                 // Only brokers list topics.
                 let topics = facts.hasActiveBroker ? try await admin.listTopics() : []
                 facts.partitions = topics.reduce(0) { $0 + $1.partitions.count }
-                facts.troubled = try await admin.troubledPartitions(of: topics).map {
-                    HealthSummary.Trouble(
-                        topic: $0.topic, partition: $0.description.partition,
-                        isOffline: $0.isOffline, isUnderMinISR: $0.isUnderMinISR)
-                }
+                facts.unhealthyPartitions = try await admin.underReplicatedPartitions(of: topics)
+                    .map {
+                        HealthSummary.UnhealthyPartition(
+                            topic: $0.topic, partition: $0.description.partition,
+                            isOffline: $0.isOffline, isUnderMinISR: $0.isUnderMinISR)
+                    }
                 facts.problems = try await Self.problems(
                     of: cluster.nodes, except: facts.fencedBrokers + facts.silentVoters, admin)
                 return HealthSummary(facts, listsProblems: true)
             }
         }
-        let others = health.problems.filter { !health.sentence.contains($0) }
+        let others = health.problems.filter { !health.message.contains($0) }
         printResult(
             output.output,
             json: .object([
-                ("healthy", .bool(health.isGood)), ("summary", .string(health.sentence)),
+                ("healthy", .bool(health.isHealthy)), ("summary", .string(health.message)),
                 ("problems", .array(health.problems.map { .string($0) })),
-            ]), text: [health.sentence] + others.map { "- \($0)" })
-        if !health.isGood { throw ExitCode(1) }
+            ]), text: [health.message] + others.map { "- \($0)" })
+        if !health.isHealthy { throw ExitCode(1) }
     }
 
     /// Returns the problems that the nodes report, and one for each node that does not respond.
@@ -68,22 +72,22 @@ struct ClusterHealthCommand: AsyncParsableCommand {
     private static func problems(
         of nodes: [Millrace.NodeDescription], except down: [Int32], _ admin: Admin
     ) async throws -> [HealthFinding] {
-        let reports = try await admin.surveyNodes().reports
+        let reports = try await admin.describeNodes().reports
         // Probe through the healthiest broker: one with a stalled event loop would report all others as unreachable.
-        let witness = reports.filter { $0.role == .broker && !down.contains($0.id) }
+        let prober = reports.filter { $0.role == .broker && !down.contains($0.id) }
             .min { ($0.problems.count, $0.id) < ($1.problems.count, $1.id) }
         var relayed: [Int32: [HealthFinding]]?
-        if let witness { relayed = try? await admin.problemsOfNodes(reachedBy: witness.address) }
+        if let prober { relayed = try? await admin.describeNodeProblems(via: prober.address) }
         return nodes.flatMap { node -> [HealthFinding] in
             let own = reports.first { $0.id == node.id && $0.role == node.role }?.findings
             var problems = own ?? relayed?[node.id] ?? []
             let advice =
                 "check that it is running and reachable at the address shown by `millrace cluster`"
             if !down.contains(node.id) {
-                if let witness, let relayed, relayed[node.id] == nil {
+                if let prober, let relayed, relayed[node.id] == nil {
                     problems.append(
-                        HealthFinding("it does not respond to broker \(witness.id); \(advice)"))
-                } else if node.id == witness?.id, relayed == nil {
+                        HealthFinding("it does not respond to broker \(prober.id); \(advice)"))
+                } else if node.id == prober?.id, relayed == nil {
                     problems.append(
                         HealthFinding(
                             "it did not report which nodes it can reach; run this command again"))

@@ -29,7 +29,7 @@ struct ClusterTopCommand: AsyncParsableCommand {
                 try await Task.sleep(for: .seconds(1))
                 let next = (usage: try await admin.describeUsage(), time: SystemClock.now)
                 show(
-                    Self.growth(from: last.usage, to: next.usage), in: next.time - last.time,
+                    Self.usageDelta(from: last.usage, to: next.usage), in: next.time - last.time,
                     isLive: isLive)
                 last = next
             } while isLive
@@ -37,7 +37,7 @@ struct ClusterTopCommand: AsyncParsableCommand {
     }
 
     /// Returns each client's usage between two samples, busiest first, summed over the brokers that are in both.
-    private static func growth(
+    private static func usageDelta(
         from old: [Int32: WireDescribeUsageResponse], to new: [Int32: WireDescribeUsageResponse]
     ) -> [(key: ClientName, value: Usage)] {
         func name(_ usage: Usage) -> ClientName { ClientName(user: usage.user, id: usage.clientID) }
@@ -45,10 +45,10 @@ struct ClusterTopCommand: AsyncParsableCommand {
             (usage.producedBytes &+ usage.fetchedBytes, usage.requests)
         }
         var sums: [ClientName: Usage] = [:]
-        for (broker, answer) in new {
+        for (broker, response) in new {
             guard let earlier = old[broker].map({ Dictionary(grouping: $0.clients, by: name) })
             else { continue }
-            for usage in answer.clients {
+            for usage in response.clients {
                 let before = earlier[name(usage)]?.first ?? Usage()
                 var sum = sums[name(usage)] ?? Usage()
                 for count in [\Usage.producedBytes, \.fetchedBytes, \.requests] {

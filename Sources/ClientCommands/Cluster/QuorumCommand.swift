@@ -22,16 +22,17 @@ struct QuorumStatusCommand: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let finding = try await client.withClient(notice: nil) { client in
+        let result = try await client.withClient(notice: nil) { client in
             let admin = Admin(client: client)
-            return try await LeaderInquiry(admin: admin).ask { limit throws(MillraceError) in
+            return try await ActiveControllerQuery(admin: admin).run {
+                limit throws(MillraceError) in
                 try await admin.describeQuorum(timeout: limit)
             }
         }
-        switch finding {
-        case .answered(let quorum): show(quorum)
-        case .leaderless(let survey):
-            let lost = LostQuorum(survey: survey)
+        switch result {
+        case .response(let quorum): show(quorum)
+        case .leaderless(let clusterStatus):
+            let lost = LeaderlessQuorumReport(clusterStatus: clusterStatus)
             lost.printStatus(output.output)
             throw CommandFailure(lost.summary)
         }
@@ -52,7 +53,7 @@ struct QuorumStatusCommand: AsyncParsableCommand {
                 "Voters:           \(quorum.voters.voterText)",
                 "Observers:        \(list(quorum.observers.filter { !voterIDs.contains($0.id) }))",
             ]
-                + quorum.newDirectories.map {
+                + quorum.replacedDirectories.map {
                     "Controller \($0.id) runs with the new directory \($0.directoryID ?? "-"), which is not in the "
                         + "voter set; replace the old directory with `millrace quorum add-voter`"
                 })
@@ -60,8 +61,8 @@ struct QuorumStatusCommand: AsyncParsableCommand {
 
     private func maxLag(of quorum: QuorumDescription) -> String {
         let known = "\(quorum.voters.compactMap(\.lag).max() ?? 0)"
-        let silent = quorum.silentVoters
-        return silent.isEmpty ? known : "\(known) (unreachable: \(list(silent)))"
+        let unreachable = quorum.unreachableVoters
+        return unreachable.isEmpty ? known : "\(known) (unreachable: \(list(unreachable)))"
     }
 
     private func list(_ replicas: [QuorumReplicaDescription]) -> String {
@@ -72,19 +73,19 @@ struct QuorumStatusCommand: AsyncParsableCommand {
 
 extension QuorumDescription {
     /// The voters that have not fetched from the leader recently.
-    var silentVoters: [QuorumReplicaDescription] { voters.filter(isSilent) }
+    var unreachableVoters: [QuorumReplicaDescription] { voters.filter(isUnreachable) }
 
     /// The observers that have a voter's node ID but another directory ID, as after a disk replacement.
-    fileprivate var newDirectories: [QuorumReplicaDescription] {
+    fileprivate var replacedDirectories: [QuorumReplicaDescription] {
         observers.filter { observer in
-            !isSilent(observer)
+            !isUnreachable(observer)
                 && voters.contains {
                     $0.id == observer.id && $0.directoryID != observer.directoryID
                 }
         }
     }
 
-    private func isSilent(_ replica: QuorumReplicaDescription) -> Bool {
+    private func isUnreachable(_ replica: QuorumReplicaDescription) -> Bool {
         // Use the leader's clock: its own entry carries the time of this response.
         let now = voters.compactMap(\.lastFetchTimestamp).max() ?? 0
         return now - (replica.lastFetchTimestamp ?? .min / 2) > 2_500
@@ -185,7 +186,7 @@ struct QuorumReplicationCommand: AsyncParsableCommand {
     private func age(_ timestamp: Int64?, of status: String) -> String {
         if status == "leader" { return "-" }
         guard let timestamp else { return "never" }
-        return "\(ClockText.age(SystemClock.unixMilliseconds - timestamp)) ago"
+        return "\(TimeFormat.age(SystemClock.unixMilliseconds - timestamp)) ago"
     }
 }
 

@@ -11,13 +11,13 @@ struct VoterArgument: Hashable, Sendable {
 
     /// Parses the argument of `quorum add-voter`.
     static func withAddress(_ text: String) throws(ValidationError) -> VoterArgument {
-        let wrong = ValidationError(
+        let malformed = ValidationError(
             "'\(text)' is not ID@HOST:PORT[/DIRECTORY-ID]. Use the controller's node.id and listener,"
                 + " for example 1004@127.0.0.1:19095.")
-        guard let at = text.firstIndex(of: "@") else { throw wrong }
+        guard let at = text.firstIndex(of: "@") else { throw malformed }
         let (rest, directory) = try split(text[text.index(after: at)...])
         guard let id = Int32(text[..<at]), id >= 0, let address = BrokerAddress(rest) else {
-            throw wrong
+            throw malformed
         }
         return VoterArgument(id: id, address: address, directoryID: directory)
     }
@@ -46,7 +46,7 @@ struct VoterArgument: Hashable, Sendable {
 }
 
 /// The `--timeout` option of quorum changes.
-struct PatienceOptions: ParsableArguments {
+struct QuorumTimeoutOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp("How long to wait for the change to complete.", valueName: "seconds"))
     var timeout = 30
@@ -103,9 +103,9 @@ struct QuorumAddVoterCommand: AsyncParsableCommand {
             valueName: "id@host:port[/directory-id]"))
     var voter: String
 
-    @OptionGroup var trial: DryRunOptions
-    @OptionGroup var safety: VoterForceOptions
-    @OptionGroup var patience: PatienceOptions
+    @OptionGroup var dryRunOptions: DryRunOptions
+    @OptionGroup var forceOptions: VoterForceOptions
+    @OptionGroup var timeoutOptions: QuorumTimeoutOptions
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
 
@@ -117,15 +117,16 @@ struct QuorumAddVoterCommand: AsyncParsableCommand {
         let voter = try VoterArgument.withAddress(voter)
         guard let address = voter.address else { return }
         let voters = try await client.withClient { client in
-            try await safety.explainingTimeout {
+            try await forceOptions.explainingTimeout {
                 try await Admin(client: client).addVoter(
-                    voter.id, at: address, directoryID: voter.directoryID, force: safety.force,
-                    validateOnly: trial.dryRun, timeout: patience.duration)
+                    voter.id, at: address, directoryID: voter.directoryID,
+                    force: forceOptions.force,
+                    validateOnly: dryRunOptions.dryRun, timeout: timeoutOptions.duration)
             }
         }
-        let outcome = trial.dryRun ? "would become a voter" : "is now a voter"
+        let outcome = dryRunOptions.dryRun ? "would become a voter" : "is now a voter"
         printResult(
-            output.output, json: voters.votersJSON(dryRun: trial.dryRun),
+            output.output, json: voters.votersJSON(dryRun: dryRunOptions.dryRun),
             text: ["Controller \(voter.id) \(outcome). Voters: \(voters.voterText)"])
     }
 }
@@ -147,9 +148,9 @@ struct QuorumRemoveVoterCommand: AsyncParsableCommand {
             valueName: "id[/directory-id]"))
     var voter: String
 
-    @OptionGroup var trial: DryRunOptions
-    @OptionGroup var safety: VoterForceOptions
-    @OptionGroup var patience: PatienceOptions
+    @OptionGroup var dryRunOptions: DryRunOptions
+    @OptionGroup var forceOptions: VoterForceOptions
+    @OptionGroup var timeoutOptions: QuorumTimeoutOptions
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
 
@@ -160,15 +161,15 @@ struct QuorumRemoveVoterCommand: AsyncParsableCommand {
     func run() async throws {
         let voter = try VoterArgument.withoutAddress(voter)
         let voters = try await client.withClient { client in
-            try await safety.explainingTimeout {
+            try await forceOptions.explainingTimeout {
                 try await Admin(client: client).removeVoter(
-                    voter.id, directoryID: voter.directoryID, force: safety.force,
-                    validateOnly: trial.dryRun, timeout: patience.duration)
+                    voter.id, directoryID: voter.directoryID, force: forceOptions.force,
+                    validateOnly: dryRunOptions.dryRun, timeout: timeoutOptions.duration)
             }
         }
-        let outcome = trial.dryRun ? "would no longer be a voter" : "is no longer a voter"
+        let outcome = dryRunOptions.dryRun ? "would no longer be a voter" : "is no longer a voter"
         printResult(
-            output.output, json: voters.votersJSON(dryRun: trial.dryRun),
+            output.output, json: voters.votersJSON(dryRun: dryRunOptions.dryRun),
             text: ["Controller \(voter.id) \(outcome). Voters: \(voters.voterText)"])
     }
 }
@@ -188,7 +189,7 @@ struct QuorumTransferCommand: AsyncParsableCommand {
         ))
     var to: Int32?
 
-    @OptionGroup var patience: PatienceOptions
+    @OptionGroup var timeoutOptions: QuorumTimeoutOptions
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
 
@@ -198,7 +199,8 @@ struct QuorumTransferCommand: AsyncParsableCommand {
 
     func run() async throws {
         let leader = try await client.withClient { client in
-            try await Admin(client: client).transferLeadership(to: to, timeout: patience.duration)
+            try await Admin(client: client).transferLeadership(
+                to: to, timeout: timeoutOptions.duration)
         }
         printResult(
             output.output,

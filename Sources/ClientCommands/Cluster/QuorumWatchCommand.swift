@@ -7,7 +7,7 @@ import Millrace
 struct QuorumWatchCommand: AsyncParsableCommand {
     private static let interval = Duration.milliseconds(500)
     /// The timeout of each refresh.
-    private static let patience = Duration.seconds(2)
+    private static let requestTimeout = Duration.seconds(2)
 
     static let configuration = CommandConfiguration(
         commandName: "watch",
@@ -49,7 +49,7 @@ struct QuorumWatchCommand: AsyncParsableCommand {
             while true {
                 let start = SystemClock.now
                 do throws(MillraceError) {
-                    let quorum = try await admin.describeQuorum(timeout: Self.patience)
+                    let quorum = try await admin.describeQuorum(timeout: Self.requestTimeout)
                     view.update(.success(quorum), now: SystemClock.unixMilliseconds)
                 } catch {
                     view.update(.failure(error), now: SystemClock.unixMilliseconds)
@@ -67,45 +67,45 @@ struct QuorumView {
     private static let eventLimit = 8
     private var quorum: QuorumDescription?
     /// The time of the last successful response, in milliseconds since the Unix epoch.
-    private var heardAt: Int64?
+    private var lastResponseAt: Int64?
     /// The error of the latest request, if it failed.
     private var failure: MillraceError?
     /// Oldest first.
     private var events: [String] = []
 
-    mutating func update(_ answer: Result<QuorumDescription, MillraceError>, now: Int64) {
-        switch answer {
+    mutating func update(_ result: Result<QuorumDescription, MillraceError>, now: Int64) {
+        switch result {
         case .success(let new):
-            if failure != nil { note("the quorum is responding again", now) }
+            if failure != nil { addEvent("the quorum is responding again", now) }
             failure = nil
-            if let quorum { noteChanges(from: quorum, to: new, now) }
+            if let quorum { addChangeEvents(from: quorum, to: new, now) }
             quorum = new
-            heardAt = now
+            lastResponseAt = now
         case .failure(let error):
-            if failure == nil { note("request failed: \(error.code)", now) }
+            if failure == nil { addEvent("request failed: \(error.code)", now) }
             failure = error
         }
     }
 
-    private mutating func noteChanges(
+    private mutating func addChangeEvents(
         from old: QuorumDescription, to new: QuorumDescription, _ now: Int64
     ) {
         let leader = { (id: Int32?) in id.map { "\($0)" } ?? "none" }
         if old.leaderID != new.leaderID || old.leaderEpoch != new.leaderEpoch {
-            note(
+            addEvent(
                 "leader \(leader(old.leaderID)) in epoch \(old.leaderEpoch) → "
                     + "\(leader(new.leaderID)) in epoch \(new.leaderEpoch)", now)
         }
         let (before, after) = (Set(old.voters.map(\.id)), Set(new.voters.map(\.id)))
-        for id in after.subtracting(before).sorted() { note("\(id) became a voter", now) }
-        for id in before.subtracting(after).sorted() { note("\(id) is no longer a voter", now) }
+        for id in after.subtracting(before).sorted() { addEvent("\(id) became a voter", now) }
+        for id in before.subtracting(after).sorted() { addEvent("\(id) is no longer a voter", now) }
         if let snapshot = new.snapshot, snapshot != old.snapshot {
-            note("snapshot \(snapshot.text)", now)
+            addEvent("snapshot \(snapshot.text)", now)
         }
     }
 
-    private mutating func note(_ event: String, _ now: Int64) {
-        events.append("\(ClockText.timeOfDay(now))  \(event)")
+    private mutating func addEvent(_ event: String, _ now: Int64) {
+        events.append("\(TimeFormat.timeOfDay(now))  \(event)")
         if events.count > Self.eventLimit { events.removeFirst() }
     }
 
@@ -114,7 +114,7 @@ struct QuorumView {
         if let quorum {
             let leader = quorum.leaderID.map { "\($0)" } ?? "none"
             lines = [
-                "Cluster \(quorum.clusterID)    \(ClockText.timeOfDay(now))"
+                "Cluster \(quorum.clusterID)    \(TimeFormat.timeOfDay(now))"
                     + (isLive ? "    Ctrl-C to exit" : ""),
                 "",
                 "Leader           \(leader), epoch \(quorum.leaderEpoch)",
@@ -125,11 +125,12 @@ struct QuorumView {
             ]
             lines += replicaLines(of: quorum, now: now)
         } else {
-            lines = ["Waiting for the quorum    \(ClockText.timeOfDay(now))    Ctrl-C to exit"]
+            lines = ["Waiting for the quorum    \(TimeFormat.timeOfDay(now))    Ctrl-C to exit"]
         }
         if let failure {
             let since =
-                heardAt.map { "No response for \(ClockText.age(now - $0))" } ?? "No response"
+                lastResponseAt.map { "No response for \(TimeFormat.age(now - $0))" }
+                ?? "No response"
             lines += ["", "\(since): \(failure.text)"]
             if quorum != nil { lines.append("The data above may be stale.") }
         }
@@ -149,7 +150,7 @@ struct QuorumView {
                 "\(replica.id)", isLeader ? "leader" : role,
                 replica.logEndOffset.map { "\($0)" } ?? "-", replica.lag.map { "\($0)" } ?? "-",
                 isLeader
-                    ? "" : replica.lastFetchTimestamp.map { ClockText.age(now - $0) } ?? "never",
+                    ? "" : replica.lastFetchTimestamp.map { TimeFormat.age(now - $0) } ?? "never",
                 Self.bar(isLeader ? 0 : replica.lag))
         }
         return table.lines

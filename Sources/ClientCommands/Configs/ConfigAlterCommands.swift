@@ -12,12 +12,12 @@ struct ConfigDescribeCommand: AsyncParsableCommand {
     @Argument(help: "The config keys to show. Defaults to all.")
     var keys: [String] = []
 
-    @OptionGroup var whose: ConfigResourceOptions
+    @OptionGroup var target: ConfigResourceOptions
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let resource = whose.resource
+        let resource = target.resource
         let entries = try await client.withClient {
             try await Admin(client: $0).describeConfigs(of: resource, names: keys)
         }
@@ -71,10 +71,10 @@ struct ConfigAlterCommand: AsyncParsableCommand {
     )
     var subtract: [String] = []
 
-    @OptionGroup var trial: DryRunOptions
-    @OptionGroup var safety: ConfigForceOptions
+    @OptionGroup var dryRunOptions: DryRunOptions
+    @OptionGroup var forceOptions: ConfigForceOptions
 
-    @OptionGroup var whose: ConfigResourceOptions
+    @OptionGroup var target: ConfigResourceOptions
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
 
@@ -103,7 +103,8 @@ struct ConfigAlterCommand: AsyncParsableCommand {
 
     func run() async throws {
         try await alterConfigs(
-            of: whose.resource, try changes, dryRun: trial.dryRun, force: safety.force,
+            of: target.resource, try changes, dryRun: dryRunOptions.dryRun,
+            force: forceOptions.force,
             client: client,
             output: output.output)
     }

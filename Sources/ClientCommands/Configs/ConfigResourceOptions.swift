@@ -133,7 +133,7 @@ func alterConfigs(
         try await Admin(client: client).alterConfigs(
             of: resource, changes, validateOnly: dryRun, force: force)
     }
-    let what = changes.map(\.text).joined(separator: ", ")
+    let summary = changes.map(\.text).joined(separator: ", ")
     printResult(
         output,
         json: .object(
@@ -141,6 +141,6 @@ func alterConfigs(
                 ("changes", .array(changes.map(\.json))), ("dryRun", .bool(dryRun)),
             ]),
         text: [
-            "\(dryRun ? "Would change" : "Changed") \(resource.text): \(what)"
+            "\(dryRun ? "Would change" : "Changed") \(resource.text): \(summary)"
         ])
 }

@@ -118,8 +118,8 @@ struct GroupDeleteOffsetsCommand: AsyncParsableCommand {
                 throw CommandFailure(
                     "group '\(group)' has no committed offsets for these partitions")
             }
-            let refused = try await admin.deleteOffsets(of: group, in: committed)
-            try report(refused)
+            let rejected = try await admin.deleteOffsets(of: group, in: committed)
+            try throwIfRejected(rejected)
             return committed
         }
         printResult(
@@ -132,10 +132,10 @@ struct GroupDeleteOffsetsCommand: AsyncParsableCommand {
 }
 
 /// Throws a failure that lists the rejected partitions, if there are any.
-func report(_ refused: [TopicPartition: MillraceError]) throws(CommandFailure) {
-    guard !refused.isEmpty else { return }
+func throwIfRejected(_ rejected: [TopicPartition: MillraceError]) throws(CommandFailure) {
+    guard !rejected.isEmpty else { return }
     // Group by error, because it is usually the same for all partitions.
-    let reasons = Dictionary(grouping: refused.keys) { refused[$0]?.message ?? "" }
+    let reasons = Dictionary(grouping: rejected.keys) { rejected[$0]?.message ?? "" }
         .map { "\($0.value.summary): \($0.key)" }.sorted()
     throw CommandFailure(
         "the request failed for some partitions: \(reasons.joined(separator: "; "))")

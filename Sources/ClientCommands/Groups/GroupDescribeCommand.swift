@@ -61,7 +61,8 @@ struct GroupDescribeCommand: AsyncParsableCommand {
                     lines = [error.text]
                 }
                 lines.insert(
-                    "\(ClockText.timeOfDay(SystemClock.unixMilliseconds))    Ctrl-C to exit", at: 0)
+                    "\(TimeFormat.timeOfDay(SystemClock.unixMilliseconds))    Ctrl-C to exit", at: 0
+                )
                 Terminal.draw(lines)
                 try await Task.sleep(for: start + Self.interval - SystemClock.now)
             }
@@ -77,7 +78,7 @@ extension GroupDescription {
         first += count == 0 ? "no members" : counted(count, "member")
         first += ", lag \(counted(lag, "record"))"
         if let lagTime, lagTime > .zero {
-            first += ", time lag \(ClockText.age(lagTime.milliseconds))"
+            first += ", time lag \(TimeFormat.age(lagTime.milliseconds))"
         }
         var second = summary.coordinator.map { "Coordinator: broker \($0), " } ?? ""
         second += "epoch \(epoch)"
@@ -95,11 +96,11 @@ extension GroupDescription {
         var table = Table(
             "TOPIC", "PARTITION", "OFFSET", "TIMESTAMP", "LOG END", "LAG", "TIME LAG", "MEMBER")
         for partition in partitions {
-            let wait = partition.lagTime.map { $0 > .zero ? ClockText.age($0.milliseconds) : "-" }
+            let wait = partition.lagTime.map { $0 > .zero ? TimeFormat.age($0.milliseconds) : "-" }
             table.add(
                 partition.name.topic, "\(partition.name.partition)",
                 partition.offset.map { "\($0)" } ?? "-",
-                partition.nextTimestamp.map(ClockText.timestamp) ?? "-",
+                partition.nextTimestamp.map(TimeFormat.timestamp) ?? "-",
                 partition.highWatermark.map { "\($0)" } ?? "-",
                 partition.lag.map { "\($0)" } ?? "-", wait ?? "-", partition.memberID ?? "-")
         }
@@ -109,13 +110,13 @@ extension GroupDescription {
     private var memberTable: Table {
         var table = Table("MEMBER", "INSTANCE", "CLIENT", "HOST", "EPOCH", "ASSIGNMENT", "TARGET")
         for member in members {
-            let isSettled = member.target == member.assigned
+            let isReconciled = member.target == member.assigned
             table.add(
                 member.id, member.instanceID ?? "-",
                 member.clientID.isEmpty ? "-" : member.clientID,
                 member.host, "\(member.epoch)",
                 member.assigned.isEmpty ? "none" : member.assigned.summary,
-                isSettled ? "same" : member.target.isEmpty ? "none" : member.target.summary)
+                isReconciled ? "same" : member.target.isEmpty ? "none" : member.target.summary)
         }
         return table
     }

@@ -36,9 +36,10 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "Reset to the first record at or after this time: \(TimePoint.help).", valueName: "time"
+            "Reset to the first record at or after this time: \(TimeArgument.help).",
+            valueName: "time"
         ))
-    var toTime: TimePoint?
+    var toTime: TimeArgument?
 
     @Option(
         parsing: .unconditional,
@@ -48,13 +49,13 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Reset to the offsets in this file.", valueName: "file"))
     var fromFile: String?
 
-    @OptionGroup var trial: DryRunOptions
+    @OptionGroup var dryRunOptions: DryRunOptions
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
 
     func validate() throws {
-        guard goals.count + (fromFile == nil ? 0 : 1) == 1 else {
+        guard targets.count + (fromFile == nil ? 0 : 1) == 1 else {
             throw ValidationError(
                 "Specify exactly one of --to-earliest, --to-latest, --to-offset, --to-time,"
                     + " --shift-by and --from-file.")
@@ -62,16 +63,16 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
         if let toOffset, toOffset < 0 { throw ValidationError("--to-offset must not be negative.") }
     }
 
-    private enum Goal {
+    private enum ResetTarget {
         case earliest
         case latest
         case offset(Int64)
-        case time(TimePoint)
+        case time(TimeArgument)
         case shift(Int64)
     }
 
     /// The reset targets given as options, excluding `--from-file`.
-    private var goals: [Goal] {
+    private var targets: [ResetTarget] {
         [
             toEarliest ? .earliest : nil, toLatest ? .latest : nil, toOffset.map { .offset($0) },
             toTime.map { .time($0) }, shiftBy.map { .shift($0) },
@@ -82,18 +83,18 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
         let changes = try await client.withClient { client in
             let admin = Admin(client: client)
             let committed = try await committedOffsets(by: admin)
-            let goals = try await goals(from: committed, by: admin)
+            let targets = try await targets(from: committed, by: admin)
             var changes: [OffsetChange] = []
-            for (name, goal) in goals.sorted(by: { $0.key < $1.key }) {
+            for (name, target) in targets.sorted(by: { $0.key < $1.key }) {
                 changes.append(
-                    try await change(of: name, to: goal, from: committed[name], by: admin))
+                    try await change(of: name, to: target, from: committed[name], by: admin))
             }
-            if !trial.dryRun {
+            if !dryRunOptions.dryRun {
                 let offsets = changes.map {
                     GroupOffset(
                         topic: $0.name.topic, partition: $0.name.partition, offset: $0.new)
                 }
-                try report(try await admin.setOffsets(offsets, of: group))
+                try throwIfRejected(try await admin.alterOffsets(offsets, of: group))
             }
             return changes
         }
@@ -126,9 +127,9 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
     }
 
     /// Returns the reset target of each selected partition.
-    private func goals(
+    private func targets(
         from committed: [TopicPartition: Int64], by admin: Admin
-    ) async throws -> [TopicPartition: Goal] {
+    ) async throws -> [TopicPartition: ResetTarget] {
         if let fromFile {
             let offsets = try OffsetsFile.read(fromFile).filter { name, _ in
                 topic.isEmpty || topic.contains { $0.contains(name) }
@@ -138,23 +139,23 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
             }
             return offsets.mapValues { .offset($0) }
         }
-        guard let goal = goals.first else { return [:] }
+        guard let target = targets.first else { return [:] }
         var names = Set(committed.keys)
         if !topic.isEmpty {
             names = []
-            for selection in topic { names.formUnion(try await selection.names(by: admin)) }
+            for selection in topic { names.formUnion(try await selection.resolve(by: admin)) }
         }
-        if case .shift = goal { names.formIntersection(committed.keys) }
+        if case .shift = target { names.formIntersection(committed.keys) }
         guard !names.isEmpty else {
             throw CommandFailure(
                 "group '\(group)' has no committed offsets for these partitions"
                     + (topic.isEmpty ? "; specify the topics with --topic" : ""))
         }
-        return Dictionary(uniqueKeysWithValues: names.map { ($0, goal) })
+        return Dictionary(uniqueKeysWithValues: names.map { ($0, target) })
     }
 
     private func change(
-        of name: TopicPartition, to goal: Goal, from old: Int64?, by admin: Admin
+        of name: TopicPartition, to target: ResetTarget, from old: Int64?, by admin: Admin
     ) async throws(MillraceError) -> OffsetChange {
         func find(_ position: StartPosition) async throws(MillraceError) -> Int64? {
             try await admin.offset(of: position, topic: name.topic, partition: name.partition)
@@ -162,8 +163,8 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
         }
         let start = try await find(.earliest) ?? 0
         let end = try await find(.latest) ?? start
-        let wanted: Int64 =
-            switch goal {
+        let requested: Int64 =
+            switch target {
             case .earliest: start
             case .latest: end
             case .offset(let offset): offset
@@ -172,7 +173,7 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
             case .shift(let count):
                 min(max((old ?? start).addingReportingOverflow(count).partialValue, start), end)
             }
-        return OffsetChange(name: name, old: old, wanted: wanted, start: start, end: end)
+        return OffsetChange(name: name, old: old, requested: requested, start: start, end: end)
     }
 
     private func show(_ changes: [OffsetChange]) {
@@ -185,20 +186,20 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
         let replayed = changes.reduce(0) { $0 + $1.replayed }
         let skipped = changes.reduce(0) { $0 + $1.skipped }
         let outcome =
-            trial.dryRun
+            dryRunOptions.dryRun
             ? "would replay \(counted(replayed, "record")) and skip"
             : "will replay \(counted(replayed, "record")) and skip"
         printResult(
             output.output,
             json: .object([
-                ("group", .string(group)), ("dryRun", .bool(trial.dryRun)),
+                ("group", .string(group)), ("dryRun", .bool(dryRunOptions.dryRun)),
                 ("replayed", JSONValue(replayed)), ("skipped", JSONValue(skipped)),
                 ("partitions", .array(changes.map(\.json))),
             ]),
             text: table.lines + ["Group \(group) \(outcome) \(skipped)"])
-        for change in changes where change.new != change.wanted {
+        for change in changes where change.new != change.requested {
             printError(
-                "millrace: offset \(change.wanted) is out of range for \(change.name) (\(change.start) to"
+                "millrace: offset \(change.requested) is out of range for \(change.name) (\(change.start) to"
                     + " \(change.end)); using \(change.new)")
         }
     }
@@ -209,13 +210,13 @@ struct OffsetChange {
     var name: TopicPartition
     /// `nil` if the group had no committed offset.
     var old: Int64?
-    var wanted: Int64
+    var requested: Int64
     /// The partition's earliest offset; `end` is its latest.
     var start: Int64
     var end: Int64
 
     /// The requested offset, clamped to the partition's range.
-    var new: Int64 { min(max(wanted, start), end) }
+    var new: Int64 { min(max(requested, start), end) }
 
     /// The number of records that the group will consume again.
     var replayed: Int64 { old.map { max(0, min($0, end) - new) } ?? 0 }

@@ -39,11 +39,12 @@ struct TransactionListCommand: AsyncParsableCommand {
             var table = Table(
                 "TRANSACTIONAL ID", "STATE", "OPEN FOR", "PARTITIONS", "PRODUCER", "EPOCH",
                 "COORDINATOR")
-            for known in all {
+            for transaction in all {
                 table.add(
-                    known.transactionalID, known.state, known.age ?? "-",
-                    "\(known.partitions.count)",
-                    "\(known.producerID)", "\(known.epoch)", "\(known.coordinator)")
+                    transaction.transactionalID, transaction.state, transaction.age ?? "-",
+                    "\(transaction.partitions.count)",
+                    "\(transaction.producerID)", "\(transaction.epoch)",
+                    "\(transaction.coordinator)")
             }
             printResult(
                 output.output, json: .object([("transactions", .array(all.map(\.json)))]),
@@ -90,20 +91,24 @@ struct TransactionDescribeCommand: AsyncParsableCommand {
         let all = try await client.withClient {
             try await Admin(client: $0).listTransactions(id: id)
         }
-        guard let known = all.first(where: { $0.transactionalID == id }) else {
+        guard let transaction = all.first(where: { $0.transactionalID == id }) else {
             throw CommandFailure(
                 "transactional ID '\(id)' not found; see `millrace transaction list`")
         }
         var lines = [
-            "Transactional ID \(id): \(known.state)",
-            "Producer \(known.producerID), epoch \(known.epoch); coordinator: broker \(known.coordinator)",
+            "Transactional ID \(id): \(transaction.state)",
+            "Producer \(transaction.producerID), epoch \(transaction.epoch); coordinator: broker \(transaction.coordinator)",
         ]
-        if let age = known.age { lines.append("Open for \(age); \(known.prospect)") }
-        if !known.partitions.isEmpty { lines.append("Partitions: \(known.partitions.summary)") }
-        if !known.groups.isEmpty {
-            lines.append("Consumer groups: \(known.groups.joined(separator: ", "))")
+        if let age = transaction.age {
+            lines.append("Open for \(age); \(transaction.deadlineText)")
         }
-        printResult(output.output, json: known.json, text: lines)
+        if !transaction.partitions.isEmpty {
+            lines.append("Partitions: \(transaction.partitions.summary)")
+        }
+        if !transaction.groups.isEmpty {
+            lines.append("Consumer groups: \(transaction.groups.joined(separator: ", "))")
+        }
+        printResult(output.output, json: transaction.json, text: lines)
     }
 }
 
@@ -158,25 +163,25 @@ struct TransactionAbortCommand: AsyncParsableCommand {
 
 extension TransactionDescription {
     fileprivate var age: String? {
-        startedAt.map { ClockText.age(max(0, SystemClock.unixMilliseconds - $0)) }
+        startedAt.map { TimeFormat.age(max(0, SystemClock.unixMilliseconds - $0)) }
     }
 
     /// Describes when the open transaction will end at the latest.
-    fileprivate var prospect: String {
+    fileprivate var deadlineText: String {
         guard state == "Ongoing", let startedAt else {
             return "its outcome is decided, and it completes when its partitions accept writes"
         }
         let left = startedAt + Int64(timeoutMilliseconds) - SystemClock.unixMilliseconds
-        return "it times out in \(ClockText.age(max(0, left)))"
+        return "it times out in \(TimeFormat.age(max(0, left)))"
     }
 
     /// Describes how the transaction blocks `read_committed` consumers of a topic, or returns `nil` if it does not.
-    func hindrance(in topic: String) -> String? {
+    func blockingNotice(in topic: String) -> String? {
         let held = partitions.filter { $0.topic == topic }
         guard !held.isEmpty, let age else { return nil }
         return
             "read_committed consumers of \(held.summary) are blocked by the transaction of '\(transactionalID)', open for"
-            + " \(age); \(prospect)."
+            + " \(age); \(deadlineText)."
     }
 
     var json: JSONValue {

@@ -50,17 +50,17 @@ struct PartitionElectCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let (elected, refused) = try await client.withClient { client in
+        let (elected, rejected) = try await client.withClient { client in
             let admin = Admin(client: client)
             var names: [TopicPartition] = []
-            for selection in partitions { names += try await selection.names(by: admin) }
+            for selection in partitions { names += try await selection.resolve(by: admin) }
             return try await admin.electLeaders(unclean ? .unclean : .preferred, of: names)
         }
         // It is not an error if a partition already has the requested leader.
-        let failures = refused.filter { $0.error.code != "ELECTION_NOT_NEEDED" }
+        let failures = rejected.filter { $0.error.code != "ELECTION_NOT_NEEDED" }
         var lines = elected.map { election in
             "\(election.partition): broker \(election.leader) is now the leader"
-                + (election.lostFrom.map {
+                + (election.firstLostOffset.map {
                     "; committed records from offset \($0) on were lost"
                 } ?? "")
         }
@@ -82,16 +82,16 @@ struct PartitionElectCommand: AsyncParsableCommand {
                                 ("topic", .string($0.partition.topic)),
                                 ("partition", JSONValue($0.partition.partition)),
                                 ("leader", JSONValue($0.leader)),
-                                ("lostFrom", JSONValue($0.lostFrom)),
+                                ("lostFrom", JSONValue($0.firstLostOffset)),
                             ])
                         })
-                ), ("rejected", .array(refused.map(\.json))),
+                ), ("rejected", .array(rejected.map(\.json))),
             ]), text: lines)
-        try PartitionRefusal.report(failures)
+        try PartitionError.throwIfAny(failures)
     }
 }
 
-extension PartitionRefusal {
+extension PartitionError {
     var json: JSONValue {
         .object([
             ("topic", .string(partition.topic)), ("partition", JSONValue(partition.partition)),
@@ -100,10 +100,10 @@ extension PartitionRefusal {
     }
 
     /// Throws a failure that describes the first rejected partition, if there is one.
-    static func report(_ refusals: [PartitionRefusal]) throws(CommandFailure) {
-        guard let first = refusals.first else { return }
+    static func throwIfAny(_ rejections: [PartitionError]) throws(CommandFailure) {
+        guard let first = rejections.first else { return }
         throw CommandFailure(
             "\(first.partition): \(first.error.message)"
-                + (refusals.count > 1 ? " (and \(refusals.count - 1) more)" : ""))
+                + (rejections.count > 1 ? " (and \(rejections.count - 1) more)" : ""))
     }
 }

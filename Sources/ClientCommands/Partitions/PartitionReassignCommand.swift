@@ -63,7 +63,7 @@ struct PartitionReassignCommand: AsyncParsableCommand {
         help: "Unpin the given partitions, or all partitions, so that the balancer may move them.")
     var release = false
 
-    @OptionGroup var trial: DryRunOptions
+    @OptionGroup var dryRunOptions: DryRunOptions
 
     @Flag(help: "Start the reassignment and exit without waiting for it to complete.")
     var noWait = false
@@ -79,11 +79,11 @@ struct PartitionReassignCommand: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func validate() throws {
-        let goals = [
+        let actions = [
             to != nil, plan != nil, !drain.isEmpty, replicationFactor != nil, rebalance, status,
             cancel, release,
         ]
-        guard goals.count(where: { $0 }) == 1 else {
+        guard actions.count(where: { $0 }) == 1 else {
             throw ValidationError(
                 "Specify exactly one of --to, --plan, --drain, --replication-factor, --rebalance,"
                     + " --status, --cancel and --release.")
@@ -124,34 +124,34 @@ struct PartitionReassignCommand: AsyncParsableCommand {
         try await client.withClient { client in
             let admin = Admin(client: client)
             if status { return try await showStatus(admin) }
-            if cancel { return try await end(admin) }
+            if cancel { return try await cancelReassignments(admin) }
             if release { return try await unpin(admin) }
             var plan = try await makePlan(admin)
-            if !trial.dryRun {
-                try PartitionRefusal.report(try await admin.reassignPartitions(plan.unchanged))
+            if !dryRunOptions.dryRun {
+                try PartitionError.throwIfAny(try await admin.reassignPartitions(plan.unchanged))
             }
             guard !plan.moves.isEmpty else {
                 return printResult(
                     output.output, json: plan.json, text: ["No partitions need to be moved."])
             }
-            if output.output == .text || trial.dryRun {
+            if output.output == .text || dryRunOptions.dryRun {
                 printResult(output.output, json: plan.json, text: plan.lines)
             }
-            if trial.dryRun { return }
+            if dryRunOptions.dryRun { return }
             if !drain.isEmpty {
                 // Plan again after cordoning, to include replicas that were assigned to the broker since the first
                 // plan.
                 for broker in drain { try await admin.setCordoned(true, broker: broker) }
                 plan = try await makePlan(admin)
             }
-            guard let throttle else { return try await carryOut(plan, admin) }
-            let before = try await CopyingLimit(by: admin)
-            try await CopyingLimit.set(throttle.bytes, by: admin)
+            guard let throttle else { return try await execute(plan, admin) }
+            let before = try await ReplicationThrottleConfig(by: admin)
+            try await ReplicationThrottleConfig.set(throttle.bytes, by: admin)
             do {
-                try await carryOut(plan, admin, insteadOf: before)
+                try await execute(plan, admin, insteadOf: before)
             } catch {
                 // The reassignment may have started despite the error, so report the throttle that remains set.
-                let lines = (try? await CopyingLimit(by: admin))?.lines ?? []
+                let lines = (try? await ReplicationThrottleConfig(by: admin))?.lines ?? []
                 for line in lines { printError(line) }
                 throw error
             }
@@ -159,21 +159,21 @@ struct PartitionReassignCommand: AsyncParsableCommand {
     }
 
     /// - Parameter before: The throttle to restore afterwards, if `throttle` replaced it.
-    private func carryOut(
-        _ plan: ReassignmentPlan, _ admin: Admin, insteadOf before: CopyingLimit? = nil
+    private func execute(
+        _ plan: ReassignmentPlan, _ admin: Admin, insteadOf before: ReplicationThrottleConfig? = nil
     ) async throws {
-        let refusals = try await admin.reassignPartitions(
+        let rejections = try await admin.reassignPartitions(
             plan.requests, pin: to != nil || self.plan != nil)
-        let refused = Set(refusals.map(\.partition))
-        let begun = plan.targets.filter { !refused.contains($0.key) }
-        let isDone = noWait || begun.isEmpty ? false : try await wait(for: begun, admin)
-        let isUnderWay = !isDone && !begun.isEmpty
-        if let throttle, !isUnderWay {
+        let rejected = Set(rejections.map(\.partition))
+        let started = plan.targets.filter { !rejected.contains($0.key) }
+        let isDone = noWait || started.isEmpty ? false : try await wait(for: started, admin)
+        let isInProgress = !isDone && !started.isEmpty
+        if let throttle, !isInProgress {
             try await before?.restore(insteadOf: throttle.bytes, by: admin)
         }
-        let limit = isUnderWay ? try await CopyingLimit(by: admin) : nil
-        report(plan, refusals, isDone: isDone, limit)
-        try PartitionRefusal.report(refusals)
+        let limit = isInProgress ? try await ReplicationThrottleConfig(by: admin) : nil
+        report(plan, rejections, isDone: isDone, limit)
+        try PartitionError.throwIfAny(rejections)
     }
 
     // MARK: Planning
@@ -184,7 +184,7 @@ struct PartitionReassignCommand: AsyncParsableCommand {
         if let to, let brokers = Self.brokers(in: to) {
             var requests: [PartitionReassignment] = []
             for selection in partitions {
-                requests += try await selection.names(by: admin).map {
+                requests += try await selection.resolve(by: admin).map {
                     PartitionReassignment(
                         topic: $0.topic, partition: $0.partition, replicas: brokers)
                 }
@@ -203,23 +203,23 @@ struct PartitionReassignCommand: AsyncParsableCommand {
     private func wait(
         for targets: [Millrace.TopicPartition: [Int32]], _ admin: Admin
     ) async throws -> Bool {
-        Interruption.listen()
-        var rate = CopyingRate()
+        InterruptHandler.install()
+        var rate = ReassignmentRateEstimator()
         var last = ""
         var idleRounds = 0
-        while !Interruption.isRequested {
+        while !InterruptHandler.isRequested {
             let progress = try await ReassignmentProgress(by: admin) { targets[$0] != nil }
             // The responding broker's metadata may not include the reassignment yet.
-            let strangers = progress.settled.filter { targets[$0.key] != $0.value }
+            let mismatched = progress.stableReplicas.filter { targets[$0.key] != $0.value }
             if progress.partitions.isEmpty {
-                if strangers.isEmpty { return true }
+                if mismatched.isEmpty { return true }
                 idleRounds += 1
                 if idleRounds > 10 { return false }
             } else {
                 idleRounds = 0
             }
-            rate.note(progress, at: SystemClock.now)
-            let open = progress.partitions.count + strangers.count
+            rate.record(progress, at: SystemClock.now)
+            let open = progress.partitions.count + mismatched.count
             let line = text(of: progress, rate, done: targets.count - open, of: targets.count)
             if line != last, output.output == .text { print(line) }
             last = line
@@ -229,11 +229,11 @@ struct PartitionReassignCommand: AsyncParsableCommand {
     }
 
     private func text(
-        of progress: ReassignmentProgress, _ rate: CopyingRate, done: Int, of all: Int
+        of progress: ReassignmentProgress, _ rate: ReassignmentRateEstimator, done: Int, of all: Int
     ) -> String {
         var text = "\(done) of \(all) partitions completed"
         if let left = rate.text { text += "; \(left)" }
-        let awaited = Set(progress.partitions.flatMap(\.awaited)).sorted().map { "\($0)" }
+        let awaited = Set(progress.partitions.flatMap(\.offlineTargets)).sorted().map { "\($0)" }
         if !awaited.isEmpty {
             text +=
                 "; waiting for broker \(awaited.joined(separator: ", ")): start it, or use --cancel"
@@ -243,10 +243,10 @@ struct PartitionReassignCommand: AsyncParsableCommand {
 
     /// - Parameter limit: The throttle that remains set while the reassignment is in progress.
     private func report(
-        _ plan: ReassignmentPlan, _ refusals: [PartitionRefusal], isDone: Bool,
-        _ limit: CopyingLimit?
+        _ plan: ReassignmentPlan, _ rejections: [PartitionError], isDone: Bool,
+        _ limit: ReplicationThrottleConfig?
     ) {
-        let count = plan.moves.count - refusals.count
+        let count = plan.moves.count - rejections.count
         var lines: [String] = []
         if isDone {
             lines = ["Reassignment of \(counted(count, "partition")) completed."]
@@ -257,7 +257,7 @@ struct PartitionReassignCommand: AsyncParsableCommand {
             ]
             lines += limit?.lines ?? []
         }
-        if isDone, !drain.isEmpty, refusals.isEmpty {
+        if isDone, !drain.isEmpty, rejections.isEmpty {
             lines += drain.map {
                 "Broker \($0) is empty and cordoned. To decommission it, stop it and run `millrace cluster"
                     + " unregister \($0)`. To keep it, run `millrace cluster uncordon \($0)`."
@@ -268,23 +268,23 @@ struct PartitionReassignCommand: AsyncParsableCommand {
             json: .object([
                 ("plan", plan.json), ("done", .bool(isDone)),
                 ("throttle", JSONValue(limit?.bytesPerSecond)),
-                ("rejected", .array(refusals.map(\.json))),
+                ("rejected", .array(rejections.map(\.json))),
             ]), text: lines)
     }
 
     // MARK: Reassignments in progress
 
     private func showStatus(_ admin: Admin) async throws {
-        var progress = try await ReassignmentProgress(by: admin, where: isNamed)
-        var rate = CopyingRate()
-        rate.note(progress, at: SystemClock.now)
+        var progress = try await ReassignmentProgress(by: admin, where: isSelected)
+        var rate = ReassignmentRateEstimator()
+        rate.record(progress, at: SystemClock.now)
         if progress.remaining > 0 {
             // Estimating the rate needs a second sample.
             try await Task.sleep(for: .seconds(2))
-            progress = try await ReassignmentProgress(by: admin, where: isNamed)
-            rate.note(progress, at: SystemClock.now)
+            progress = try await ReassignmentProgress(by: admin, where: isSelected)
+            rate.record(progress, at: SystemClock.now)
         }
-        let limit = try await CopyingLimit(by: admin)
+        let limit = try await ReplicationThrottleConfig(by: admin)
         printResult(
             output.output,
             json: .object([
@@ -299,54 +299,55 @@ struct PartitionReassignCommand: AsyncParsableCommand {
                 + limit.lines)
     }
 
-    private func end(_ admin: Admin) async throws {
-        let names = try await ReassignmentProgress(by: admin, where: isNamed).partitions.map(\.name)
-        let refusals = trial.dryRun ? [] : try await admin.cancelReassignments(of: names)
+    private func cancelReassignments(_ admin: Admin) async throws {
+        let names = try await ReassignmentProgress(by: admin, where: isSelected).partitions.map(
+            \.name)
+        let rejections = dryRunOptions.dryRun ? [] : try await admin.cancelReassignments(of: names)
         // It is not an error if a reassignment completed in the meantime.
-        let failures = refusals.filter { $0.error.code != "NO_REASSIGNMENT_IN_PROGRESS" }
-        let ended = Set(names).subtracting(refusals.map(\.partition)).sorted()
+        let failures = rejections.filter { $0.error.code != "NO_REASSIGNMENT_IN_PROGRESS" }
+        let cancelled = Set(names).subtracting(rejections.map(\.partition)).sorted()
         printResult(
             output.output,
             json: .object([
-                ("cancelled", .array(ended.map { .string("\($0)") })),
+                ("cancelled", .array(cancelled.map { .string("\($0)") })),
                 ("rejected", .array(failures.map(\.json))),
             ]),
             text: [
                 names.isEmpty
                     ? "No reassignments are in progress."
-                    : trial.dryRun
+                    : dryRunOptions.dryRun
                         ? "Would cancel the reassignment of \(counted(names.count, "partition")): \(names.summary)"
-                        : "Cancelled the reassignment of \(counted(ended.count, "partition")): \(ended.summary)"
+                        : "Cancelled the reassignment of \(counted(cancelled.count, "partition")): \(cancelled.summary)"
             ])
-        try PartitionRefusal.report(failures)
+        try PartitionError.throwIfAny(failures)
     }
 
     private func unpin(_ admin: Admin) async throws {
         // This fails for a topic or partition that does not exist.
-        for selection in partitions { _ = try await selection.names(by: admin) }
+        for selection in partitions { _ = try await selection.resolve(by: admin) }
         let names = try await admin.listTopics().flatMap { topic in
             topic.partitions.filter(\.isPinned).map {
                 Millrace.TopicPartition(topic: topic.name, partition: $0.partition)
             }
-        }.filter(isNamed)
-        let refusals = trial.dryRun ? [] : try await admin.releasePartitions(names)
-        let released = Set(names).subtracting(refusals.map(\.partition)).sorted()
-        let verb = trial.dryRun ? "Would release" : "Released"
+        }.filter(isSelected)
+        let rejections = dryRunOptions.dryRun ? [] : try await admin.unpinPartitions(names)
+        let released = Set(names).subtracting(rejections.map(\.partition)).sorted()
+        let verb = dryRunOptions.dryRun ? "Would release" : "Released"
         printResult(
             output.output,
             json: .object([
                 ("released", .array(released.map { .string("\($0)") })),
-                ("rejected", .array(refusals.map(\.json))),
+                ("rejected", .array(rejections.map(\.json))),
             ]),
             text: [
                 names.isEmpty
                     ? "No matching partitions are pinned."
                     : "\(verb) \(counted(released.count, "partition")): \(released.summary)"
             ])
-        try PartitionRefusal.report(refusals)
+        try PartitionError.throwIfAny(rejections)
     }
 
-    private func isNamed(_ name: Millrace.TopicPartition) -> Bool {
+    private func isSelected(_ name: Millrace.TopicPartition) -> Bool {
         partitions.isEmpty || partitions.contains { $0.contains(name) }
     }
 }

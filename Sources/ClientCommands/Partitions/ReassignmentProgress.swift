@@ -12,7 +12,7 @@ struct ReassignmentProgress {
         var total: Int64
 
         /// The offline target replicas, which block the reassignment.
-        var awaited: [Int32] {
+        var offlineTargets: [Int32] {
             description.targetReplicas.filter { description.offlineReplicas.contains($0) }
         }
 
@@ -24,7 +24,7 @@ struct ReassignmentProgress {
     /// The partitions being reassigned.
     private(set) var partitions: [Partition] = []
     /// The replicas of the selected partitions that are not being reassigned.
-    private(set) var settled: [Millrace.TopicPartition: [Int32]] = [:]
+    private(set) var stableReplicas: [Millrace.TopicPartition: [Int32]] = [:]
 
     /// The bytes left to copy.
     var remaining: Int64 { max(0, total - copied) }
@@ -34,16 +34,16 @@ struct ReassignmentProgress {
 
     /// - Parameter isSelected: Selects the partitions to include.
     init(
-        by admin: Admin, where isWanted: (Millrace.TopicPartition) -> Bool
+        by admin: Admin, where isSelected: (Millrace.TopicPartition) -> Bool
     ) async throws(MillraceError) {
         var moving: [(name: Millrace.TopicPartition, description: PartitionDescription)] = []
         for topic in try await admin.listTopics() {
             for partition in topic.partitions {
                 let name = Millrace.TopicPartition(
                     topic: topic.name, partition: partition.partition)
-                guard isWanted(name) else { continue }
+                guard isSelected(name) else { continue }
                 if partition.targetReplicas.isEmpty {
-                    settled[name] = partition.replicas
+                    stableReplicas[name] = partition.replicas
                 } else {
                     moving.append((name, partition))
                 }
@@ -58,19 +58,19 @@ struct ReassignmentProgress {
         }
         partitions = moving.map { name, description in
             let logs = sizes[name] ?? [:]
-            let whole = description.leader.flatMap { logs[$0] } ?? logs.values.max() ?? 0
+            let fullSize = description.leader.flatMap { logs[$0] } ?? logs.values.max() ?? 0
             let adding = description.addingReplicas
             return Partition(
                 name: name, description: description,
-                copied: adding.reduce(0) { $0 + min(whole, logs[$1] ?? 0) },
-                total: whole * Int64(adding.count))
+                copied: adding.reduce(0) { $0 + min(fullSize, logs[$1] ?? 0) },
+                total: fullSize * Int64(adding.count))
         }
     }
 
     var table: [String] {
         var table = Table("PARTITION", "REPLICAS", "ISR", "ADDING", "REMOVING", "COPIED", "")
         for partition in partitions {
-            let waits = partition.awaited.map { "\($0)" }.joined(separator: ", ")
+            let waits = partition.offlineTargets.map { "\($0)" }.joined(separator: ", ")
             table.add(
                 "\(partition.name)", idList(partition.description.replicas),
                 idList(partition.description.isr), idList(partition.description.addingReplicas),
@@ -93,7 +93,7 @@ struct ReassignmentProgress {
                     ("adding", JSONValue(partition.description.addingReplicas)),
                     ("removing", JSONValue(partition.removed)),
                     ("copied", JSONValue(partition.copied)), ("total", JSONValue(partition.total)),
-                    ("waitingFor", JSONValue(partition.awaited)),
+                    ("waitingFor", JSONValue(partition.offlineTargets)),
                 ])
             })
     }

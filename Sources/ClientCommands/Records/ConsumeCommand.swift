@@ -60,9 +60,10 @@ package struct ConsumeCommand: AsyncParsableCommand {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "Start at the first record at or after this time: \(TimePoint.help).", valueName: "time"
+            "Start at the first record at or after this time: \(TimeArgument.help).",
+            valueName: "time"
         ))
-    var fromTime: TimePoint?
+    var fromTime: TimeArgument?
 
     @Option(help: "Start at this offset in each partition.")
     var offset: Int64?
@@ -129,11 +130,11 @@ package struct ConsumeCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        Interruption.listen()
+        InterruptHandler.install()
         try await client.withClient { client in
-            if share, let group { return try await work(in: group, client) }
+            if share, let group { return try await consumeShareGroup(in: group, client) }
             let consumer = try await makeConsumer(client)
-            Interruption.onRequest { Task { await consumer.close() } }
+            InterruptHandler.onRequest { Task { await consumer.close() } }
             do {
                 try await write(consumer)
             } catch {
@@ -163,13 +164,14 @@ package struct ConsumeCommand: AsyncParsableCommand {
         }
         guard let group else {
             // With --from-beginning, skip to the log start offset if retention overtakes the consumer.
-            configuration.reset = fromBeginning ? .earliest : .fail
+            configuration.autoOffsetReset = fromBeginning ? .earliest : .fail
             return try Consumer(
                 client: client, partitions: try await assignments(by: Admin(client: client)),
-                followsGrowth: partition.isEmpty && !exitAtEnd, configuration: configuration)
+                includesNewPartitions: partition.isEmpty && !exitAtEnd, configuration: configuration
+            )
         }
-        configuration.reset =
-            fromTime.map { .ago($0.age) } ?? (fromBeginning ? .earliest : .latest)
+        configuration.autoOffsetReset =
+            fromTime.map { .byDuration($0.age) } ?? (fromBeginning ? .earliest : .latest)
         return try Consumer(
             client: client, group: group, topics: topics, topicPattern: pattern ?? "",
             configuration: configuration)
@@ -192,7 +194,7 @@ package struct ConsumeCommand: AsyncParsableCommand {
         for name in names {
             let selection = TopicSelection(
                 topic: name, partitions: partition.isEmpty ? nil : partition)
-            assignments += try await selection.names(by: admin).map {
+            assignments += try await selection.resolve(by: admin).map {
                 ConsumerAssignment(topic: name, partition: $0.partition, start: start)
             }
         }
@@ -201,16 +203,17 @@ package struct ConsumeCommand: AsyncParsableCommand {
 
     // MARK: Output
 
-    private func work(in group: String, _ client: MillraceClient) async throws {
-        let worker = Worker(
+    private func consumeShareGroup(in group: String, _ client: MillraceClient) async throws {
+        let worker = ShareConsumer(
             client: client, group: group, topics: topics, startsAtEnd: !fromBeginning)
         let writer = RecordWriter(format: format, keySeparator: keySeparator ?? "\t")
-        var sink = ByteSink(STDOUT_FILENO)
+        var sink = BufferedOutput(STDOUT_FILENO)
         var remaining = maxMessages ?? .max
         do {
-            while remaining > 0, !Interruption.isRequested {
+            while remaining > 0, !InterruptHandler.isRequested {
                 let acquired = try await worker.acquire(
-                    upTo: min(remaining, 100), within: .milliseconds(exitAtEnd ? 2_000 : 500))
+                    maxRecords: min(remaining, 100), timeout: .milliseconds(exitAtEnd ? 2_000 : 500)
+                )
                 for next in acquired { try writer.write(next.record, to: &sink) }
                 try sink.flush()
                 if sink.isBroken || acquired.isEmpty && exitAtEnd { break }
@@ -228,7 +231,7 @@ package struct ConsumeCommand: AsyncParsableCommand {
 
     private func write(_ consumer: Consumer) async throws {
         let writer = RecordWriter(format: format, keySeparator: keySeparator ?? "\t")
-        var sink = ByteSink(STDOUT_FILENO)
+        var sink = BufferedOutput(STDOUT_FILENO)
         var remaining = maxMessages ?? .max
         var last: ConsumedRecord?
         for try await records in consumer {
@@ -248,7 +251,7 @@ package struct ConsumeCommand: AsyncParsableCommand {
                 break
             }
             // A group member iterates once more, because requesting more records marks these as processed.
-            if group == nil, Interruption.isRequested { break }
+            if group == nil, InterruptHandler.isRequested { break }
         }
     }
 }

@@ -36,7 +36,7 @@ struct JSONRecord {
     }
 
     private init(_ reader: inout JSONReader) throws(Failure) {
-        guard try reader.peek() == .object else { throw Self.needs("the line", "an object") }
+        guard try reader.peek() == .object else { throw Self.typeMismatch("the line", "an object") }
         var hasValue = false
         try reader.readObject { reader, name throws(Failure) in
             switch name {
@@ -46,7 +46,7 @@ struct JSONRecord {
                 value = try Self.bytes(&reader, name)
                 hasValue = true
             case "headers":
-                guard try reader.peek() == .array else { throw Self.needs(name, "an array") }
+                guard try reader.peek() == .array else { throw Self.typeMismatch(name, "an array") }
                 try reader.readArray { reader throws(Failure) in
                     headers.append(try Self.header(&reader))
                 }
@@ -66,7 +66,7 @@ struct JSONRecord {
         }
     }
 
-    private static func needs(_ name: String, _ kind: String) -> Failure {
+    private static func typeMismatch(_ name: String, _ kind: String) -> Failure {
         Failure(.invalidRequest, "`\(name)` must be \(kind)")
     }
 
@@ -78,21 +78,26 @@ struct JSONRecord {
             return nil
         }
         guard let value = Value(String(buffer: try reader.readText())) else {
-            throw needs(name, "an integer")
+            throw typeMismatch(name, "an integer")
         }
         return value
     }
 
     private static func header(_ reader: inout JSONReader) throws(Failure) -> RecordHeader {
-        guard try reader.peek() == .object else { throw needs("headers", "an array of objects") }
+        guard try reader.peek() == .object else {
+            throw typeMismatch("headers", "an array of objects")
+        }
         var header = RecordHeader(name: "", value: nil)
         try reader.readObject { reader, name throws(Failure) in
             switch name {
             case "name":
-                guard try reader.peek() == .string else { throw needs("headers.name", "a string") }
+                guard try reader.peek() == .string else {
+                    throw typeMismatch("headers.name", "a string")
+                }
                 header.name = String(buffer: try reader.readString())
             case "value": header.value = try bytes(&reader, "headers.value")
-            default: throw needs("headers", #"an array such as [{"name": "a", "value": "b"}]"#)
+            default:
+                throw typeMismatch("headers", #"an array such as [{"name": "a", "value": "b"}]"#)
             }
         }
         return header
@@ -102,7 +107,7 @@ struct JSONRecord {
     private static func bytes(
         _ reader: inout JSONReader, _ name: String
     ) throws(Failure) -> ByteBuffer? {
-        let expected = needs(name, #"a string, null, or {"base64": "…"}"#)
+        let expected = typeMismatch(name, #"a string, null, or {"base64": "…"}"#)
         switch try reader.peek() {
         case .string: return try reader.readString()
         case .null:

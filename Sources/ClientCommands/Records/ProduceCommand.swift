@@ -106,13 +106,13 @@ package struct ProduceCommand: AsyncParsableCommand {
 
     func run() async throws {
         let progress = ProduceProgress(batches.acks.acks, unit: file.isEmpty ? "line" : "file")
-        Interruption.listen { progress.report() }
-        let notice = WaitingNotice()
+        InterruptHandler.install { progress.report() }
+        let notice = RetryNotice()
         let isComplete = try await client.withClient(notice: notice) { client in
             progress.watch(notice)
             return try await produce(with: client, progress)
         }
-        if Interruption.isRequested { throw ExitCode(Interruption.exitCode) }
+        if InterruptHandler.isRequested { throw ExitCode(InterruptHandler.exitCode) }
         if !isComplete { throw ExitCode.failure }
     }
 
@@ -125,47 +125,47 @@ package struct ProduceCommand: AsyncParsableCommand {
         configuration.partitioner = partitioner?.partitioner ?? .keyHash
         configuration.onDelivery = { progress.count.add($0) }
         let producer = try Producer(client: client, configuration: configuration)
-        Interruption.onRequest {
+        InterruptHandler.onRequest {
             // Give in-flight records time to complete, but abort before the interrupt handler exits the process.
             usleep(700_000)
-            Task { await producer.abandon() }
+            Task { await producer.closeImmediately() }
         }
         try await producer.waitUntilReady(for: topic)
 
         let sender = RecordSender(self, producer, progress)
-        var pace = rate.map { Pace(rate: $0) }
+        var limiter = rate.map { RecordRateLimiter(rate: $0) }
         var failure: String?
         do {
             if file.isEmpty {
                 let lines = LineReader(STDIN_FILENO, separator: separator?.bytes ?? [0x0A])
-                try await send(lines, by: sender, &pace, progress)
+                try await send(lines, by: sender, &limiter, progress)
             }
-            for path in file where progress.count.failed == 0 && !Interruption.isRequested {
-                try await send(path, by: sender, &pace, progress)
+            for path in file where progress.count.failed == 0 && !InterruptHandler.isRequested {
+                try await send(path, by: sender, &limiter, progress)
             }
         } catch let error as MillraceError {
             // After an interrupt, the producer is expected to reject further records.
-            if !Interruption.isRequested {
+            if !InterruptHandler.isRequested {
                 failure = "\(progress.next): \(error.text)"
             }
         } catch {
             failure = "\(progress.next): \(error)"
         }
         await producer.close()
-        if failure == nil, !Interruption.isRequested { failure = progress.deliveryFailure }
+        if failure == nil, !InterruptHandler.isRequested { failure = progress.deliveryFailure }
         progress.report(failure)
         return failure == nil
     }
 
     private func send(
-        _ lines: LineReader, by sender: RecordSender, _ pace: inout Pace?,
+        _ lines: LineReader, by sender: RecordSender, _ limiter: inout RecordRateLimiter?,
         _ progress: ProduceProgress
     ) async throws {
         var lines = lines
         while progress.count.failed == 0, try lines.fill() {
             let timestamp = SystemClock.unixMilliseconds
             while let line = lines.next() {
-                await pace?.wait()
+                await limiter?.wait()
                 while try !lines.withBytes(of: line, { try sender.send($0, timestamp) }) {
                     try await sender.producer.waitUntilReady(for: topic)
                 }
@@ -175,7 +175,8 @@ package struct ProduceCommand: AsyncParsableCommand {
     }
 
     private func send(
-        _ path: String, by sender: RecordSender, _ pace: inout Pace?, _ progress: ProduceProgress
+        _ path: String, by sender: RecordSender, _ limiter: inout RecordRateLimiter?,
+        _ progress: ProduceProgress
     ) async throws {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else {
@@ -184,9 +185,9 @@ package struct ProduceCommand: AsyncParsableCommand {
         defer { close(descriptor) }
         var content = LineReader(descriptor, separator: [])
         while try content.fill() {}
-        if Interruption.isRequested { return }
+        if InterruptHandler.isRequested { return }
         let whole = content.next() ?? 0..<0
-        await pace?.wait()
+        await limiter?.wait()
         let timestamp = SystemClock.unixMilliseconds
         while try !content.withBytes(of: whole, { try sender.send($0, timestamp) }) {
             try await sender.producer.waitUntilReady(for: topic)
@@ -196,7 +197,7 @@ package struct ProduceCommand: AsyncParsableCommand {
 }
 
 /// Limits the record rate, catching up on at most 100 ms of delay.
-private struct Pace {
+private struct RecordRateLimiter {
     let interval: Duration
     var next = SystemClock.now
 
@@ -207,7 +208,7 @@ private struct Pace {
     mutating func wait() async {
         var now = SystemClock.now
         next = max(next, now + .milliseconds(-100))
-        while next > now, !Interruption.isRequested {
+        while next > now, !InterruptHandler.isRequested {
             try? await Task.sleep(for: min(next - now, .milliseconds(100)))
             now = SystemClock.now
         }

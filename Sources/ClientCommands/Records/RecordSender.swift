@@ -1,5 +1,4 @@
 import CommandSupport
-import Essentials
 import Millrace
 import NIOCore
 

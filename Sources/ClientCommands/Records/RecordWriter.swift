@@ -9,7 +9,7 @@ struct RecordWriter {
     let format: RecordFormat
     let keySeparator: String
 
-    func write(_ record: ConsumedRecord, to sink: inout ByteSink) throws {
+    func write(_ record: ConsumedRecord, to sink: inout BufferedOutput) throws {
         switch format {
         case .value:
             try write(record.value, to: &sink)
@@ -27,7 +27,7 @@ struct RecordWriter {
     }
 
     private func write(
-        _ part: RecordTemplate.Part, of record: ConsumedRecord, to sink: inout ByteSink
+        _ part: RecordTemplate.Part, of record: ConsumedRecord, to sink: inout BufferedOutput
     ) throws {
         switch part {
         case .text(let bytes): try bytes.withUnsafeBytes { try sink.write($0) }
@@ -47,7 +47,7 @@ struct RecordWriter {
         }
     }
 
-    private func write(_ bytes: ByteBuffer?, to sink: inout ByteSink) throws {
+    private func write(_ bytes: ByteBuffer?, to sink: inout BufferedOutput) throws {
         guard let bytes else { return }
         try bytes.withUnsafeReadableBytes { try sink.write($0) }
     }

@@ -44,13 +44,13 @@ package struct SearchCommand: AsyncParsableCommand {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "Match records at or after this time: \(TimePoint.help).", valueName: "time"))
-    var fromTime: TimePoint?
+            "Match records at or after this time: \(TimeArgument.help).", valueName: "time"))
+    var fromTime: TimeArgument?
 
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp("Match records before this time.", valueName: "time"))
-    var toTime: TimePoint?
+    var toTime: TimeArgument?
 
     @Option(help: ArgumentHelp("Match records at or after this offset.", valueName: "offset"))
     var fromOffset: Int64?
@@ -78,7 +78,7 @@ package struct SearchCommand: AsyncParsableCommand {
     @OptionGroup var client: ClientOptions
 
     /// The maximum number of partitions that are searched concurrently.
-    private static let maxCalls = 64
+    private static let maxConcurrentRequests = 64
 
     func validate() throws {
         if let maxHits, maxHits < 1 { throw ValidationError("--max-hits must be at least 1.") }
@@ -117,7 +117,7 @@ package struct SearchCommand: AsyncParsableCommand {
             let selection = TopicSelection(
                 topic: topic, partitions: partition.isEmpty ? nil : Set(partition).sorted())
             return try await search(
-                try await selection.names(by: admin).map(\.partition), by: admin)
+                try await selection.resolve(by: admin).map(\.partition), by: admin)
         }
         let seconds = Double((SystemClock.now - start).milliseconds) / 1_000
         printError(
@@ -130,15 +130,17 @@ package struct SearchCommand: AsyncParsableCommand {
         let (topic, query) = (topic, query)
         let writer = RecordWriter(format: format, keySeparator: "\t")
         return try await withThrowingTaskGroup(of: (Int32, SearchPage).self) { group in
-            func ask(_ partition: Int32, _ query: RecordQuery) {
+            func startRequest(_ partition: Int32, _ query: RecordQuery) {
                 group.addTask {
                     (partition, try await admin.search(query, topic: topic, partition: partition))
                 }
             }
-            var sink = ByteSink(STDOUT_FILENO)
-            var waiting = partitions.dropFirst(Self.maxCalls)
+            var sink = BufferedOutput(STDOUT_FILENO)
+            var waiting = partitions.dropFirst(Self.maxConcurrentRequests)
             var (hits, bytes) = (0, Int64(0))
-            for partition in partitions.prefix(Self.maxCalls) { ask(partition, query) }
+            for partition in partitions.prefix(Self.maxConcurrentRequests) {
+                startRequest(partition, query)
+            }
             while let (partition, page) = try await group.next() {
                 bytes &+= page.scannedBytes
                 for hit in page.hits.prefix((maxHits ?? .max) - hits) {
@@ -152,10 +154,10 @@ package struct SearchCommand: AsyncParsableCommand {
                 }
                 try sink.flush()
                 if hits == maxHits || sink.isBroken { break }
-                if let rest = page.rest {
-                    ask(partition, rest)
+                if let rest = page.nextQuery {
+                    startRequest(partition, rest)
                 } else if let next = waiting.popFirst() {
-                    ask(next, query)
+                    startRequest(next, query)
                 }
             }
             group.cancelAll()

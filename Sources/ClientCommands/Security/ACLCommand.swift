@@ -23,7 +23,7 @@ package struct ACLCommand: AsyncParsableCommand {
             commandName: "add",
             abstract: "Add an ACL for each combination of the given operations and resources.")
 
-        @OptionGroup var options: RuleOptions
+        @OptionGroup var options: ACLOptions
         @OptionGroup var client: ClientOptions
         @OptionGroup var output: OutputOptions
 
@@ -41,14 +41,14 @@ package struct ACLCommand: AsyncParsableCommand {
             commandName: "delete",
             abstract: "Delete the ACLs that `acl add` creates with the same arguments.")
 
-        @OptionGroup var options: RuleOptions
+        @OptionGroup var options: ACLOptions
         @OptionGroup var client: ClientOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
             let rules = try options.rules()
-            try await client.alterAccess { known in
-                let existing = Set(try known.rules.map { try AccessRule($0) })
+            try await client.alterAccess { current in
+                let existing = Set(try current.acls.map { try ACL($0) })
                 if let missing = rules.first(where: { !existing.contains($0) }) {
                     throw CommandFailure(
                         "ACL not found: \(missing.arguments); see `millrace acl list`")
@@ -74,12 +74,12 @@ package struct ACLCommand: AsyncParsableCommand {
             var table = Table(
                 "PRINCIPAL", "PERMISSION", "OPERATION", "TYPE", "NAME", "PATTERN", "HOST")
             var rows: [JSONValue] = []
-            for rule in try await client.describeAccess().rules.map({ try AccessRule($0) }) {
+            for rule in try await client.describeAccess().acls.map({ try ACL($0) }) {
                 let resource = rule.scope.resource
-                let isWanted = wanted.contains {
+                let matches = wanted.contains {
                     $0.kind == resource.kind && rule.scope.covers(name: $0.name)
                 }
-                guard isWanted || wanted.isEmpty else { continue }
+                guard matches || wanted.isEmpty else { continue }
                 table.add(row: rule.fields.map(\.1))
                 rows.append(rule.json)
             }
@@ -117,24 +117,24 @@ package struct ACLCommand: AsyncParsableCommand {
             request.operation = operation
             request.resourceType = resource.kind.name
             request.resourceName = resource.name
-            let answer = try await client.withClient {
+            let response = try await client.withClient {
                 try await Admin(client: $0).explainAccess(request)
             }
             var lines = [
-                "User:\(user) may\(answer.allowed ? "" : " not") \(operation) \(resource): \(answer.reason)"
+                "User:\(user) may\(response.allowed ? "" : " not") \(operation) \(resource): \(response.reason)"
             ]
-            if answer.authorization != "enforce" {
+            if response.authorization != "enforce" {
                 lines.append(
-                    "ACLs are not enforced: the broker has authorization=\(answer.authorization)."
+                    "ACLs are not enforced: the broker has authorization=\(response.authorization)."
                 )
             }
             printResult(
                 output.output,
                 json: .object([
-                    ("allowed", .bool(answer.allowed)), ("reason", .string(answer.reason)),
-                    ("authorization", .string(answer.authorization)),
+                    ("allowed", .bool(response.allowed)), ("reason", .string(response.reason)),
+                    ("authorization", .string(response.authorization)),
                 ]), text: lines)
-            if !answer.allowed { throw ExitCode.failure }
+            if !response.allowed { throw ExitCode.failure }
         }
     }
 
@@ -155,7 +155,7 @@ package struct ACLCommand: AsyncParsableCommand {
         }
     }
 
-    struct RuleOptions: ParsableArguments {
+    struct ACLOptions: ParsableArguments {
         @Option(help: "The user that the ACL applies to, or * for all users.") var user: String?
         @Option(help: "The role that the ACL applies to; see `millrace user alter`.") var role:
             String?
@@ -176,7 +176,7 @@ package struct ACLCommand: AsyncParsableCommand {
 
         func validate() throws { _ = try rules() }
 
-        func rules() throws -> [AccessRule] {
+        func rules() throws -> [ACL] {
             guard (user == nil) != (role == nil) else {
                 throw ValidationError("Specify exactly one of --user and --role.")
             }
@@ -190,8 +190,8 @@ package struct ACLCommand: AsyncParsableCommand {
             }
             return resources.all.flatMap { resource in
                 wanted.map { operation, denies in
-                    AccessRule(
-                        principal, operation, AccessRule.Scope(resource, isPrefix: prefix),
+                    ACL(
+                        principal, operation, ACL.Scope(resource, isPrefix: prefix),
                         host: host,
                         denies: denies)
                 }
@@ -210,7 +210,7 @@ package struct ACLCommand: AsyncParsableCommand {
     }
 }
 
-extension AccessRule {
+extension ACL {
     /// The columns of `acl list`, with their JSON keys.
     fileprivate var fields: [(String, String)] {
         [

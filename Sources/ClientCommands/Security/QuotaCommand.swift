@@ -13,9 +13,9 @@ package struct QuotaCommand: AsyncParsableCommand {
             Quotas apply per broker. The most specific quota wins, and a user quota takes precedence over a client ID \
             quota. `millrace cluster top` shows which clients are being throttled.
             """,
-        subcommands: [Assign.self, List.self, Delete.self])
+        subcommands: [SetQuota.self, List.self, Delete.self])
 
-    struct OwnerOptions: ParsableArguments {
+    struct EntityOptions: ParsableArguments {
         @Option(help: "A user name, or * for the default user quota.") var user: String?
         @Option(help: "A client ID, or * for the default client ID quota.") var clientId: String?
 
@@ -34,11 +34,11 @@ package struct QuotaCommand: AsyncParsableCommand {
         }
     }
 
-    struct Assign: AsyncParsableCommand {
+    struct SetQuota: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "set", abstract: "Set quotas for a user or client ID.")
 
-        @OptionGroup var owner: OwnerOptions
+        @OptionGroup var entity: EntityOptions
         @Option(
             help: ArgumentHelp(
                 "Produce quota in bytes per second, such as 10MB.", valueName: "bytes"))
@@ -51,7 +51,7 @@ package struct QuotaCommand: AsyncParsableCommand {
 
         private var changes: [AccessChange] {
             [(QuotaKind.produce, produce?.bytes), (.fetch, fetch?.bytes), (.requests, requests)]
-                .compactMap { kind, limit in limit.map { .quota(owner.key(kind), perSecond: $0) } }
+                .compactMap { kind, limit in limit.map { .quota(entity.key(kind), perSecond: $0) } }
         }
 
         func validate() throws {
@@ -64,7 +64,7 @@ package struct QuotaCommand: AsyncParsableCommand {
         func run() async throws {
             try await client.alterAccess { _ in changes }
             printResult(
-                output.output, json: .object(owner.json + [("changed", .bool(true))]),
+                output.output, json: .object(entity.json + [("changed", .bool(true))]),
                 text: changes.map { "The \($0) per second" })
         }
     }
@@ -73,24 +73,24 @@ package struct QuotaCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "delete", abstract: "Delete all quotas of a user or client ID.")
 
-        @OptionGroup var owner: OwnerOptions
+        @OptionGroup var entity: EntityOptions
         @OptionGroup var client: ClientOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
-            try await client.alterAccess { known in
-                let key = owner.key(.requests)
+            try await client.alterAccess { current in
+                let key = entity.key(.requests)
                 guard
-                    known.quotas.contains(where: {
+                    current.quotas.contains(where: {
                         $0.user.hasSameBytes(as: key.user) && $0.clientID == key.clientID
                     })
                 else {
                     throw CommandFailure("quota not found; see `millrace quota list`")
                 }
-                return QuotaKind.allCases.map { .quota(owner.key($0), perSecond: nil) }
+                return QuotaKind.allCases.map { .quota(entity.key($0), perSecond: nil) }
             }
             printResult(
-                output.output, json: .object(owner.json + [("deleted", .bool(true))]),
+                output.output, json: .object(entity.json + [("deleted", .bool(true))]),
                 text: ["Deleted the quotas"])
         }
     }

@@ -36,14 +36,15 @@ package struct UserCommand: AsyncParsableCommand {
 
         func run() async throws {
             let password = try newPassword(of: name)
-            try await client.alterAccess { known in
-                guard !known.credentials.contains(where: { $0.user.hasSameBytes(as: name) }) else {
+            try await client.alterAccess { current in
+                guard !current.credentials.contains(where: { $0.user.hasSameBytes(as: name) })
+                else {
                     throw CommandFailure(
                         "user '\(name)' already exists; set a new password with `millrace user alter \(name) --password`"
                     )
                 }
                 return password
-                    + (roles.isEmpty ? [] : [.roles(user: name, known.roles(of: name) + roles)])
+                    + (roles.isEmpty ? [] : [.roles(user: name, current.roles(of: name) + roles)])
             }
             printResult(
                 output.output, json: .object([("user", .string(name)), ("created", .bool(true))]),
@@ -80,9 +81,9 @@ package struct UserCommand: AsyncParsableCommand {
 
         func run() async throws {
             let credentials = password ? try newPassword(of: name) : []
-            try await client.alterAccess { known in
-                if password, !known.users.contains(name) { throw unknown(name) }
-                let old = known.roles(of: name)
+            try await client.alterAccess { current in
+                if password, !current.users.contains(name) { throw userNotFound(name) }
+                let old = current.roles(of: name)
                 if let role = removeRole.first(where: { !old.contains(where: $0.hasSameBytes) }) {
                     throw CommandFailure(
                         "user '\(name)' has no role '\(role)'; see `millrace user list`")
@@ -108,8 +109,8 @@ package struct UserCommand: AsyncParsableCommand {
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
-            try await client.alterAccess { known in
-                guard known.users.contains(name) else { throw unknown(name) }
+            try await client.alterAccess { current in
+                guard current.users.contains(name) else { throw userNotFound(name) }
                 return ScramMechanism.allCases.map { .credential(user: name, $0, nil) } + [
                     .roles(user: name, [])
                 ]
@@ -128,14 +129,14 @@ package struct UserCommand: AsyncParsableCommand {
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
-            let known = try await client.describeAccess()
-            let credentials = Dictionary(grouping: known.credentials) { Principal(name: $0.user) }
+            let current = try await client.describeAccess()
+            let credentials = Dictionary(grouping: current.credentials) { Principal(name: $0.user) }
             var table = Table("USER", "MECHANISMS", "ROLES")
             var rows: [JSONValue] = []
-            for principal in known.users.sorted() {
+            for principal in current.users.sorted() {
                 let user = principal.name
                 let lists = [
-                    (credentials[principal] ?? []).map(\.mechanism), known.roles(of: user),
+                    (credentials[principal] ?? []).map(\.mechanism), current.roles(of: user),
                 ]
                 let values = lists.map { JSONValue.array($0.map(JSONValue.string)) }
                 table.add(user, idList(lists[0]), idList(lists[1]))
@@ -150,19 +151,20 @@ package struct UserCommand: AsyncParsableCommand {
         }
     }
 
-    private static func unknown(_ name: String) -> CommandFailure {
+    private static func userNotFound(_ name: String) -> CommandFailure {
         CommandFailure("user '\(name)' not found; see `millrace user list`")
     }
 
     /// Reads a password from the terminal or standard input, never from arguments, which other users can see.
     private static func newPassword(of user: String) throws -> [AccessChange] {
-        func ask(_ prompt: String) -> String? { getpass(prompt).map { String(cString: $0) } }
-        let isTyped = isatty(STDIN_FILENO) == 1
-        guard let password = isTyped ? ask("Password for \(user): ") : readLine(), !password.isEmpty
+        func readSecret(_ prompt: String) -> String? { getpass(prompt).map { String(cString: $0) } }
+        let isTerminal = isatty(STDIN_FILENO) == 1
+        guard let password = isTerminal ? readSecret("Password for \(user): ") : readLine(),
+            !password.isEmpty
         else {
             throw CommandFailure("the password is empty; type one, or pass it on standard input")
         }
-        if isTyped, ask("Confirm password: ") != password {
+        if isTerminal, readSecret("Confirm password: ") != password {
             throw CommandFailure("the passwords do not match")
         }
         return ScramMechanism.allCases.map {

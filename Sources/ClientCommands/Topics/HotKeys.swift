@@ -44,7 +44,7 @@ struct HotKeys {
         var configuration = ConsumerConfiguration()
         configuration.stopsAtEnd = true
         // Retention may overtake this consumer.
-        configuration.reset = .earliest
+        configuration.autoOffsetReset = .earliest
         let consumer = try Consumer(
             client: client, partitions: assignments, configuration: configuration)
         for try await batch in consumer { try batch.forEach { count($0) } }

@@ -32,8 +32,8 @@ struct TopicAlterCommand: AsyncParsableCommand {
     @Option(help: "The new total number of partitions. It can only be increased.")
     var partitions: Int32?
 
-    @OptionGroup var trial: DryRunOptions
-    @OptionGroup var safety: ConfigForceOptions
+    @OptionGroup var dryRunOptions: DryRunOptions
+    @OptionGroup var forceOptions: ConfigForceOptions
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
@@ -68,31 +68,31 @@ struct TopicAlterCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        if let partitions { return try await grow(to: partitions) }
+        if let partitions { return try await addPartitions(to: partitions) }
         try await alterConfigs(
-            of: .topic(topic), try changes, dryRun: trial.dryRun, force: safety.force,
+            of: .topic(topic), try changes, dryRun: dryRunOptions.dryRun, force: forceOptions.force,
             client: client,
             output: output.output)
     }
 
-    private func grow(to count: Int32) async throws {
-        let (name, isTrial) = (topic, trial.dryRun)
+    private func addPartitions(to count: Int32) async throws {
+        let (name, isDryRun) = (topic, dryRunOptions.dryRun)
         let created = try await client.withClient { client in
             let admin = Admin(client: client)
             let created = try await admin.createPartitions(
-                of: name, upTo: count, validateOnly: isTrial)
-            if !isTrial { _ = try await admin.waitUntilLed(name, partitions: Int(count)) }
+                of: name, upTo: count, validateOnly: isDryRun)
+            if !isDryRun { _ = try await admin.waitForLeaders(name, partitions: Int(count)) }
             return created
         }
         let text =
-            isTrial
+            isDryRun
             ? "Topic \(name) would have \(count) partitions (\(created) added)"
             : "Topic \(name) now has \(count) partitions (\(created) added)"
         printResult(
             output.output,
             json: .object([
                 ("name", .string(name)), ("partitions", JSONValue(count)),
-                ("created", JSONValue(created)), ("dryRun", .bool(isTrial)),
+                ("created", JSONValue(created)), ("dryRun", .bool(isDryRun)),
             ]), text: [text])
     }
 }

@@ -70,7 +70,7 @@ struct TopicCreateCommand: AsyncParsableCommand {
             {
                 isNew = false
             }
-            let created = try await admin.waitUntilLed(topic)
+            let created = try await admin.waitForLeaders(topic)
             let factor = created.partitions.first?.replicas.count ?? 0
             printResult(
                 output.output,
@@ -125,7 +125,7 @@ struct TopicListCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        if underReplicated || underMinIsr || offline { return try await listTroubled() }
+        if underReplicated || underMinIsr || offline { return try await listUnderReplicated() }
         let topics = try await client.withClient { try await Admin(client: $0).listTopics() }
         var table = Table("TOPIC", "PARTITIONS", "REPLICAS", "ID")
         for topic in topics {
@@ -149,10 +149,10 @@ struct TopicListCommand: AsyncParsableCommand {
 }
 
 extension TopicListCommand {
-    private func listTroubled() async throws {
+    private func listUnderReplicated() async throws {
         let found = try await client.withClient { client in
             let admin = Admin(client: client)
-            return try await admin.troubledPartitions(of: try await admin.listTopics())
+            return try await admin.underReplicatedPartitions(of: try await admin.listTopics())
         }.filter { partition in
             offline ? partition.isOffline : underMinIsr ? partition.isUnderMinISR : true
         }
@@ -209,7 +209,7 @@ struct TopicDescribeCommand: AsyncParsableCommand {
                 idList(partition.eligibleLeaderReplicas), idList(partition.offlineReplicas))
         }
         let partitions = topic.partitions.map(\.json)
-        var notes = transactions.compactMap { $0.hindrance(in: name) }
+        var notes = transactions.compactMap { $0.blockingNotice(in: name) }
         let pinned = topic.partitions.filter(\.isPinned).map(\.partition)
         if !pinned.isEmpty {
             notes.append(

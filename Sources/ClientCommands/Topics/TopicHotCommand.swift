@@ -29,7 +29,7 @@ struct TopicHotCommand: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     /// The number of busiest partitions whose keys are sampled.
-    private static let readPartitions = 3
+    private static let sampledPartitions = 3
 
     func validate() throws {
         guard limit >= 1, limit <= 10_000 else {
@@ -47,7 +47,7 @@ struct TopicHotCommand: AsyncParsableCommand {
             let keys =
                 records > 0
                 ? try await HotKeys(
-                    of: busy.prefix(Self.readPartitions), records: records, client: client) : nil
+                    of: busy.prefix(Self.sampledPartitions), records: records, client: client) : nil
             show(HotTopics(load, busy), keys)
         }
     }
@@ -93,7 +93,7 @@ struct HotTopics {
 
     init(_ load: ClusterLoadDescription, _ partitions: [PartitionLoadDescription]) {
         self.partitions = partitions
-        isMeasured = load.brokers.contains { $0.measured != nil }
+        isMeasured = load.brokers.contains { $0.metrics != nil }
         var topics: [String: Topic] = [:]
         for partition in partitions {
             topics[partition.topic, default: Topic(name: partition.topic)].add(partition)
@@ -101,7 +101,7 @@ struct HotTopics {
         self.topics = topics.values.sorted { left, right in
             (right.traffic, left.name) < (left.traffic, right.name)
         }
-        traffic = load.brokers.compactMap(\.measured).reduce(0) {
+        traffic = load.brokers.compactMap(\.metrics).reduce(0) {
             $0 + Double($1.bytesIn) + Double($1.bytesOut)
         }
     }

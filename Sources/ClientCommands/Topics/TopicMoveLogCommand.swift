@@ -43,20 +43,20 @@ struct TopicMoveLogCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let isThere = try await client.withClient { client in
+        let isMoved = try await client.withClient { client in
             let admin = Admin(client: client)
             try await admin.moveLog(
                 of: topic, partition: partition, on: broker, to: to, bytesPerSecond: throttle?.bytes
             )
             return noWait ? false : try await wait(admin)
         }
-        let done = isThere ? "is in" : "is moving to"
+        let done = isMoved ? "is in" : "is moving to"
         printResult(
             output.output,
             json: .object([
                 ("topic", .string(topic)), ("partition", JSONValue(partition)),
                 ("broker", JSONValue(broker)), ("directory", .string(to)),
-                ("moved", .bool(isThere)),
+                ("moved", .bool(isMoved)),
             ]),
             text: ["The replica of \(topic)-\(partition) on broker \(broker) \(done) \(to)"])
     }

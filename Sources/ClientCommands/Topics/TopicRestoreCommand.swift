@@ -33,7 +33,7 @@ struct TopicRestoreCommand: AsyncParsableCommand {
             "Restore under this name, if the original name is now in use.", valueName: "name"))
     var newName: String?
 
-    @OptionGroup var trial: DryRunOptions
+    @OptionGroup var dryRunOptions: DryRunOptions
 
     @Flag(help: "Proceed even if registered brokers are unreachable and may have newer records.")
     var ignoreMissingBrokers = false
@@ -53,7 +53,7 @@ struct TopicRestoreCommand: AsyncParsableCommand {
     func run() async throws {
         try await client.withClient { client in
             let admin = Admin(client: client)
-            let lost = try await admin.lostLogs()
+            let lost = try await admin.describeRecoverableLogs()
             guard all || topic != nil || topicID != nil else { return show(lost) }
             if let topic, let replaced = try await useStrays(of: topic, lost, admin) {
                 return printResult(
@@ -62,8 +62,8 @@ struct TopicRestoreCommand: AsyncParsableCommand {
                     text: replaced.text)
             }
             let chosen = try choose(from: lost)
-            if !lost.silentBrokers.isEmpty, !ignoreMissingBrokers {
-                let brokers = lost.silentBrokers.map(String.init).joined(separator: ", ")
+            if !lost.unreachableBrokers.isEmpty, !ignoreMissingBrokers {
+                let brokers = lost.unreachableBrokers.map(String.init).joined(separator: ", ")
                 throw CommandFailure(
                     "broker \(brokers) is unreachable and may have newer records; start it, or add"
                         + " --ignore-missing-brokers. Nothing was changed")
@@ -71,9 +71,9 @@ struct TopicRestoreCommand: AsyncParsableCommand {
             var results: [JSONValue] = []
             for topic in chosen {
                 let partitions = try await admin.restoreTopic(
-                    topic, as: newName, validateOnly: trial.dryRun)
+                    topic, as: newName, validateOnly: dryRunOptions.dryRun)
                 let name = newName ?? topic.name
-                if !trial.dryRun { _ = try await admin.waitUntilLed(name) }
+                if !dryRunOptions.dryRun { _ = try await admin.waitForLeaders(name) }
                 if output.output == .text { printText(name, topic, partitions) }
                 results.append(json(name, topic, partitions))
             }
@@ -89,7 +89,7 @@ struct TopicRestoreCommand: AsyncParsableCommand {
     ///
     /// - Returns: The output, or `nil` if the topic does not exist or has no suitable stray log.
     private func useStrays(
-        of topic: String, _ lost: LostLogs, _ admin: Admin
+        of topic: String, _ lost: RecoverableLogs, _ admin: Admin
     ) async throws -> (json: JSONValue, text: [String])? {
         guard !lost.topics.contains(where: { $0.name == topic }),
             let known = try await admin.listTopics().first(where: { $0.name == topic })
@@ -104,20 +104,21 @@ struct TopicRestoreCommand: AsyncParsableCommand {
                 ($0.lastLeaderEpoch, $0.logEndOffset) < ($1.lastLeaderEpoch, $1.logEndOffset)
             }
             guard let best else { continue }
-            if !trial.dryRun { try await admin.useStrayLog(best) }
+            if !dryRunOptions.dryRun { try await admin.useStrayLog(best) }
             used.append(best)
         }
         guard !used.isEmpty else { return nil }
         return (
             .array(used.map(\.json)),
             used.map { log in
-                (trial.dryRun ? "Would use" : "Using") + " \(log.directory)/\(log.name) on broker"
+                (dryRunOptions.dryRun ? "Would use" : "Using")
+                    + " \(log.directory)/\(log.name) on broker"
                     + " \(log.broker) for \(topic)-\(log.partition), which has no other available log"
             }
         )
     }
 
-    private func choose(from lost: LostLogs) throws -> [LostTopicDescription] {
+    private func choose(from lost: RecoverableLogs) throws -> [RecoverableTopic] {
         if all { return lost.topics }
         let found = lost.topics.filter { candidate in
             topicID.map { $0 == candidate.id } ?? (candidate.name == topic)
@@ -137,14 +138,14 @@ struct TopicRestoreCommand: AsyncParsableCommand {
 
     // MARK: Output
 
-    private func show(_ lost: LostLogs) {
+    private func show(_ lost: RecoverableLogs) {
         let restorable = Set(lost.topics.map(\.id))
         var table = Table("TOPIC", "ID", "PARTITIONS", "LOGS", "BYTES", "STATE")
         for topic in lost.topics {
             let strays = lost.strays.filter { $0.topicID == topic.id }
             table.add(
-                topic.name, topic.id, "\(Set(topic.copies.map(\.partition)).count)",
-                "\(topic.copies.count)", byteText(strays.reduce(0) { $0 + $1.size }),
+                topic.name, topic.id, "\(Set(topic.logs.map(\.partition)).count)",
+                "\(topic.logs.count)", byteText(strays.reduce(0) { $0 + $1.size }),
                 "restorable")
         }
         let rest = Dictionary(
@@ -167,8 +168,8 @@ struct TopicRestoreCommand: AsyncParsableCommand {
                     + " `millrace topic discard`."
             ]
         }
-        if !lost.silentBrokers.isEmpty {
-            let brokers = lost.silentBrokers.map(String.init).joined(separator: ", ")
+        if !lost.unreachableBrokers.isEmpty {
+            let brokers = lost.unreachableBrokers.map(String.init).joined(separator: ", ")
             text.append("Unreachable: broker \(brokers)")
         }
         printResult(
@@ -176,15 +177,15 @@ struct TopicRestoreCommand: AsyncParsableCommand {
             json: .object([
                 ("topics", .array(lost.topics.map { json($0.name, $0, []) })),
                 ("strays", .array(lost.strays.map(\.json))),
-                ("unreachableBrokers", JSONValue(lost.silentBrokers)),
+                ("unreachableBrokers", JSONValue(lost.unreachableBrokers)),
             ]), text: text)
     }
 
     private func printText(
-        _ name: String, _ topic: LostTopicDescription, _ partitions: [RestoredPartition]
+        _ name: String, _ topic: RecoverableTopic, _ partitions: [RestoredPartition]
     ) {
         print(
-            (trial.dryRun ? "Would restore" : "Restored")
+            (dryRunOptions.dryRun ? "Would restore" : "Restored")
                 + " topic \(name), id \(topic.id): \(counted(partitions.count, "partition"))")
         var table = Table("PARTITION", "LEADER", "REPLICAS", "LOG END")
         for partition in partitions {
@@ -197,11 +198,11 @@ struct TopicRestoreCommand: AsyncParsableCommand {
     }
 
     private func json(
-        _ name: String, _ topic: LostTopicDescription, _ partitions: [RestoredPartition]
+        _ name: String, _ topic: RecoverableTopic, _ partitions: [RestoredPartition]
     ) -> JSONValue {
         .object([
             ("name", .string(name)), ("topicId", .string(topic.id)),
-            ("logs", JSONValue(topic.copies.count)),
+            ("logs", JSONValue(topic.logs.count)),
             (
                 "partitions",
                 .array(
@@ -259,7 +260,7 @@ struct TopicDiscardCommand: AsyncParsableCommand {
     func run() async throws {
         let count = try await client.withClient { client in
             let admin = Admin(client: client)
-            let strays = try await admin.lostLogs().strays.filter { stray in
+            let strays = try await admin.describeRecoverableLogs().strays.filter { stray in
                 (topic.map { $0 == stray.topic } ?? true)
                     && (topicID.map { $0 == stray.topicID } ?? true)
             }

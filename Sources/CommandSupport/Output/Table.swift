@@ -45,7 +45,8 @@ package struct Table {
 }
 
 /// Prints a command's result as text or JSON.
-package func printResult(_ format: OutputFormat, json: JSONValue, text: @autoclosure () -> [String]) {
+package func printResult(_ format: OutputFormat, json: JSONValue, text: @autoclosure () -> [String])
+{
     switch format {
     case .text: print(text().joined(separator: "\n"))
     case .json: print(json.text(isIndented: true))

@@ -25,8 +25,8 @@ package enum Terminal {
             write(enter)
             isOpen = true
         }
-        Interruption.listen()
-        Interruption.onRequest { end() }
+        InterruptHandler.install()
+        InterruptHandler.onRequest { end() }
         // Restore the main screen on Ctrl-Z, and return to the alternate screen on `fg`.
         var action = sigaction()
         action.__sigaction_handler.sa_handler = { _ in

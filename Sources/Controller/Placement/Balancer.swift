@@ -92,7 +92,7 @@ package struct Balancer: Sendable {
     }
 
     /// One number for each measure.
-    fileprivate typealias Burden = SIMD8<Double>
+    fileprivate typealias LoadVector = SIMD8<Double>
 
     /// The replicas of one topic, and its preferred leaders.
     fileprivate typealias TopicCounts = SIMD2<Double>
@@ -100,10 +100,10 @@ package struct Balancer: Sendable {
     fileprivate struct Broker {
         var id: NodeID
         var rack: Int
-        var takesPart: Bool
-        var burden = Burden.zero
+        var isParticipant: Bool
+        var load = LoadVector.zero
         /// The bytes that may still be copied to the broker.
-        var room: Double
+        var freeSpace: Double
         /// The size of the largest partition that may be copied to it.
         var maxCopy: Double
         /// The bytes that should move off its disks.
@@ -120,9 +120,9 @@ package struct Balancer: Sendable {
         var mayMove: Bool
         var size: Double
         /// The load that each replica puts on its broker.
-        var kept: Burden
+        var replicaLoad: LoadVector
         /// The additional load on the preferred leader.
-        var led: Burden
+        var leaderLoad: LoadVector
     }
 
     fileprivate struct Step {
@@ -130,7 +130,7 @@ package struct Balancer: Sendable {
         var source: Int
         var destination: Int
         var isCopy: Bool
-        var worth: Double
+        var gain: Double
     }
 
     /// No copy may take a disk's usage above this fraction.
@@ -150,20 +150,20 @@ package struct Balancer: Sendable {
     private var partitions: [Partition] = []
     private var participants: [Int]
     /// Normalizes a load to a fraction of the mean.
-    private var scale = Burden.zero
-    private var mean = Burden.zero
+    private var scale = LoadVector.zero
+    private var mean = LoadVector.zero
     private var topicMeans: [TopicCounts] = []
-    private let weights = Self.burden(\.weight)
-    private let margins = Self.burden(\.margin)
+    private let weights = Self.loadVector(\.weight)
+    private let margins = Self.loadVector(\.margin)
 
     /// - Parameter partitions: all partitions of the cluster, since immovable ones also contribute load.
     package init(
         brokers: [ReassignmentPlanner.Broker], partitions: [ReassignmentPlanner.Partition]
     ) {
         var racks: [String: Int] = [:]
-        var places: [NodeID: Int] = [:]
+        var brokerIndices: [NodeID: Int] = [:]
         self.brokers = brokers.sorted { $0.id < $1.id }.enumerated().map { index, broker in
-            places[broker.id] = index
+            brokerIndices[broker.id] = index
             // A broker without a rack counts as a rack of its own.
             let rack = broker.rack.map { racks[$0, default: -1 - racks.count] } ?? index
             if let name = broker.rack { racks[name] = rack }
@@ -171,32 +171,32 @@ package struct Balancer: Sendable {
         }
         original = partitions.sorted { ($0.topic, $0.number) < ($1.topic, $1.number) }
         participants = self.brokers.indices.filter { [brokers = self.brokers] in
-            brokers[$0].takesPart
+            brokers[$0].isParticipant
         }
         let noCounts = Array(repeating: TopicCounts.zero, count: Set(original.map(\.topic)).count)
         for broker in self.brokers.indices { self.brokers[broker].byTopic = noCounts }
         var topic = 0
         for (index, partition) in original.enumerated() {
             if index > 0, partition.topic != original[index - 1].topic { topic += 1 }
-            let replicas = partition.replicas.compactMap { places[$0] }
+            let replicas = partition.replicas.compactMap { brokerIndices[$0] }
             self.partitions.append(
                 Partition(
                     partition, topic: topic, replicas: replicas,
                     // A partition with a replica on an unknown broker stays where it is.
                     mayMove: partition.mayMove && replicas.count == partition.replicas.count))
-            for (place, broker) in replicas.enumerated() {
+            for (position, broker) in replicas.enumerated() {
                 self.brokers[broker].partitions.append(index)
-                add(index, to: broker, isFirst: place == 0)
+                add(index, to: broker, isFirst: position == 0)
             }
         }
-        participants = participants.filter { !isFullOfOtherThings($0) }
-        for broker in participants { mean += self.brokers[broker].burden }
+        participants = participants.filter { !isFullOfImmovableData($0) }
+        for broker in participants { mean += self.brokers[broker].load }
         mean /= Double(max(1, participants.count))
         topicMeans = noCounts.indices.map { [brokers = self.brokers, participants] topic in
             participants.reduce(TopicCounts.zero) { $0 + brokers[$1].byTopic[topic] }
                 / Double(max(1, participants.count))
         }
-        let floors = Self.burden(\.floor)
+        let floors = Self.loadVector(\.floor)
         for measure in Measure.allCases {
             let index = measure.rawValue
             scale[index] = 1 / max(mean[index], floors[index])
@@ -204,25 +204,25 @@ package struct Balancer: Sendable {
     }
 
     /// Whether a broker's disks are nearly full although it has no movable partition.
-    private func isFullOfOtherThings(_ broker: Int) -> Bool {
+    private func isFullOfImmovableData(_ broker: Int) -> Bool {
         brokers[broker].excess > 0
             && !brokers[broker].partitions.contains { partitions[$0].mayMove }
     }
 
-    private static func burden(_ value: (Measure) -> Double) -> Burden {
-        var burden = Burden.zero
-        for measure in Measure.allCases { burden[measure.rawValue] = value(measure) }
-        return burden
+    private static func loadVector(_ value: (Measure) -> Double) -> LoadVector {
+        var vector = LoadVector.zero
+        for measure in Measure.allCases { vector[measure.rawValue] = value(measure) }
+        return vector
     }
 
     private mutating func add(_ partition: Int, to broker: Int, isFirst: Bool) {
-        brokers[broker].burden += partitions[partition].kept
+        brokers[broker].load += partitions[partition].replicaLoad
         brokers[broker].byTopic[partitions[partition].topic].x += 1
         if isFirst { addLeader(of: partition, to: broker, sign: 1) }
     }
 
     private mutating func addLeader(of partition: Int, to broker: Int, sign: Double) {
-        brokers[broker].burden += partitions[partition].led * sign
+        brokers[broker].load += partitions[partition].leaderLoad * sign
         brokers[broker].byTopic[partitions[partition].topic].y += sign
     }
 
@@ -241,7 +241,7 @@ package struct Balancer: Sendable {
             let isNew = !changed.contains(step.partition)
             if isNew, changed.count >= limits.maxMoves { break }
             if !changed.isEmpty, copied + size > Double(limits.maxBytes) { break }
-            next.take(step)
+            next.apply(step)
             changed.insert(step.partition)
             copied += size
         }
@@ -265,10 +265,10 @@ package struct Balancer: Sendable {
         // A deviation exactly at the threshold does not count.
         var largest = threshold + 1e-9
         for index in participants {
-            let difference = (brokers[index].burden - mean) * scale
+            let difference = (brokers[index].load - mean) * scale
             for measure in Measure.allCases where abs(difference[measure.rawValue]) > largest {
                 largest = abs(difference[measure.rawValue])
-                let share = brokers[index].burden[measure.rawValue] / mean[measure.rawValue] - 1
+                let share = brokers[index].load[measure.rawValue] / mean[measure.rawValue] - 1
                 worst = .uneven(brokers[index].id, measure, by: share)
             }
         }
@@ -297,7 +297,7 @@ package struct Balancer: Sendable {
     /// Returns the first worthwhile step, trying the most loaded source and the least loaded destination first.
     private func bestStep() -> Step? {
         let ranked = participants.map { index in
-            (index: index, burden: (brokers[index].burden * scale * weights).sum())
+            (index: index, burden: (brokers[index].load * scale * weights).sum())
         }.sorted { left, right in
             let excess = (brokers[left.index].excess, brokers[right.index].excess)
             if excess.0 != excess.1 { return excess.0 > excess.1 }
@@ -312,19 +312,20 @@ package struct Balancer: Sendable {
     }
 
     private func bestStep(from source: Int, to destination: Int) -> Step? {
-        let gap = (brokers[source].burden - brokers[destination].burden) * scale - margins
+        let gap = (brokers[source].load - brokers[destination].load) * scale - margins
         let excess = brokers[source].excess
         var best: (step: Step, rank: Double)?
         for index in brokers[source].partitions where partitions[index].mayMove {
             let isFirst = partitions[index].replicas.first == source
             let isCopy = !partitions[index].replicas.contains(destination)
-            let carried: Burden
+            let carried: LoadVector
             if isCopy {
                 guard mayCopy(index, from: source, to: destination) else { continue }
-                carried = partitions[index].kept + (isFirst ? partitions[index].led : .zero)
+                carried =
+                    partitions[index].replicaLoad + (isFirst ? partitions[index].leaderLoad : .zero)
             } else {
                 guard isFirst else { continue }
-                carried = partitions[index].led
+                carried = partitions[index].leaderLoad
             }
             let share = carried * scale
             var gains = share * (gap - share) * weights
@@ -339,13 +340,13 @@ package struct Balancer: Sendable {
             let topicGap: TopicCounts =
                 brokers[source].byTopic[topic] - brokers[destination].byTopic[topic] - 1
             let topicScale = Self.topicWeights / pointwiseMax(topicMeans[topic], .one)
-            var worth = gains.sum() + (counts * topicGap * topicScale).sum()
+            var gain = gains.sum() + (counts * topicGap * topicScale).sum()
             if isCopy, excess > 0 {
                 // Relieving a full disk outweighs every other gain.
-                worth += 100 * min(partitions[index].size, excess) * scale[Measure.size.rawValue]
+                gain += 100 * min(partitions[index].size, excess) * scale[Measure.size.rawValue]
             }
-            guard worth > 1e-9 else { continue }
-            var rank = worth
+            guard gain > 1e-9 else { continue }
+            var rank = gain
             if !isCopy, InternalTopics.contains(original[index].topic) {
                 // Moving a coordinator disrupts all of its groups, so other leaders move first.
                 rank /= 2
@@ -354,7 +355,7 @@ package struct Balancer: Sendable {
             best = (
                 Step(
                     partition: index, source: source, destination: destination, isCopy: isCopy,
-                    worth: worth), rank
+                    gain: gain), rank
             )
         }
         return best?.step
@@ -363,35 +364,35 @@ package struct Balancer: Sendable {
     /// C15: no copy goes to a full disk, or to a rack that has more replicas of the partition than the source's.
     private func mayCopy(_ partition: Int, from source: Int, to destination: Int) -> Bool {
         let size = partitions[partition].size
-        guard size <= brokers[destination].maxCopy, size <= brokers[destination].room else {
+        guard size <= brokers[destination].maxCopy, size <= brokers[destination].freeSpace else {
             return false
         }
-        var crowds = (source: 0, destination: 0)
+        var rackPeers = (source: 0, destination: 0)
         for other in partitions[partition].replicas where other != source {
-            if brokers[other].rack == brokers[source].rack { crowds.source += 1 }
-            if brokers[other].rack == brokers[destination].rack { crowds.destination += 1 }
+            if brokers[other].rack == brokers[source].rack { rackPeers.source += 1 }
+            if brokers[other].rack == brokers[destination].rack { rackPeers.destination += 1 }
         }
-        return crowds.destination <= crowds.source
+        return rackPeers.destination <= rackPeers.source
     }
 
-    private mutating func take(_ step: Step) {
+    private mutating func apply(_ step: Step) {
         let (index, source, destination) = (step.partition, step.source, step.destination)
-        guard let place = partitions[index].replicas.firstIndex(of: source) else { return }
+        guard let position = partitions[index].replicas.firstIndex(of: source) else { return }
         if step.isCopy {
-            partitions[index].replicas[place] = destination
+            partitions[index].replicas[position] = destination
             brokers[source].partitions.removeAll { $0 == index }
             brokers[destination].partitions.append(index)
-            brokers[source].burden -= partitions[index].kept
+            brokers[source].load -= partitions[index].replicaLoad
             brokers[source].byTopic[partitions[index].topic].x -= 1
             brokers[source].excess = max(0, brokers[source].excess - partitions[index].size)
-            brokers[destination].room -= partitions[index].size
-            add(index, to: destination, isFirst: place == 0)
+            brokers[destination].freeSpace -= partitions[index].size
+            add(index, to: destination, isFirst: position == 0)
         } else {
             guard let other = partitions[index].replicas.firstIndex(of: destination) else { return }
-            partitions[index].replicas.swapAt(place, other)
+            partitions[index].replicas.swapAt(position, other)
             addLeader(of: index, to: destination, sign: 1)
         }
-        if place == 0 { addLeader(of: index, to: source, sign: -1) }
+        if position == 0 { addLeader(of: index, to: source, sign: -1) }
     }
 }
 
@@ -399,9 +400,9 @@ extension Balancer.Broker {
     fileprivate init(_ broker: ReassignmentPlanner.Broker, rack: Int) {
         id = broker.id
         self.rack = rack
-        takesPart = broker.takesReplicas
+        isParticipant = broker.takesReplicas
         guard !broker.disks.isEmpty else {
-            (room, maxCopy, excess) = (.infinity, .infinity, 0)
+            (freeSpace, maxCopy, excess) = (.infinity, .infinity, 0)
             return
         }
         let (total, free) = broker.disks.reduce((0.0, 0.0)) {
@@ -410,13 +411,13 @@ extension Balancer.Broker {
         let isOverfull = free < total * (1 - Balancer.overfullDisk)
         excess = isOverfull ? total * (1 - Balancer.fullDisk) - free : 0
         // The broker chooses the directory itself.
-        room = broker.disks.reduce(0) { room, disk in
-            max(room, Double(disk.free) - Double(disk.total) * (1 - Balancer.fullDisk))
+        freeSpace = broker.disks.reduce(0) { largest, disk in
+            max(largest, Double(disk.free) - Double(disk.total) * (1 - Balancer.fullDisk))
         }
-        maxCopy = room
-        if room == 0 {
+        maxCopy = freeSpace
+        if freeSpace == 0 {
             // Tiny partitions may still come, so that the broker takes a share of the traffic.
-            (room, maxCopy) = isOverfull ? (-1, -1) : (free / 1_000, free / 10_000)
+            (freeSpace, maxCopy) = isOverfull ? (-1, -1) : (free / 1_000, free / 10_000)
         }
     }
 }
@@ -430,13 +431,13 @@ extension Balancer.Partition {
         self.mayMove = mayMove
         let load = partition.load
         size = Double(load.size)
-        kept = .zero
-        kept[Balancer.Measure.replicas.rawValue] = 1
-        kept[Balancer.Measure.size.rawValue] = size
-        kept[Balancer.Measure.written.rawValue] = Double(load.bytesIn)
-        led = .zero
-        led[Balancer.Measure.leaders.rawValue] = 1
-        led[Balancer.Measure.served.rawValue] = Double(load.bytesIn) + Double(load.bytesOut)
-        led[Balancer.Measure.requests.rawValue] = Double(load.requests)
+        replicaLoad = .zero
+        replicaLoad[Balancer.Measure.replicas.rawValue] = 1
+        replicaLoad[Balancer.Measure.size.rawValue] = size
+        replicaLoad[Balancer.Measure.written.rawValue] = Double(load.bytesIn)
+        leaderLoad = .zero
+        leaderLoad[Balancer.Measure.leaders.rawValue] = 1
+        leaderLoad[Balancer.Measure.served.rawValue] = Double(load.bytesIn) + Double(load.bytesOut)
+        leaderLoad[Balancer.Measure.requests.rawValue] = Double(load.requests)
     }
 }

@@ -45,7 +45,7 @@ package struct PartitionLoad: Hashable, Sendable {
 }
 
 /// The total and free space of a log directory's file system, in bytes.
-package struct DiskRoom: Hashable, Sendable {
+package struct DiskSpace: Hashable, Sendable {
     package var directory: DirectoryID
     package var total: Int64
     package var free: Int64
@@ -56,9 +56,9 @@ package struct DiskRoom: Hashable, Sendable {
         self.free = free
     }
 
-    fileprivate var clamped: DiskRoom {
+    fileprivate var clamped: DiskSpace {
         let total = min(max(0, total), 1 << 50)
-        return DiskRoom(directory: directory, total: total, free: min(max(0, free), total))
+        return DiskSpace(directory: directory, total: total, free: min(max(0, free), total))
     }
 }
 
@@ -78,11 +78,11 @@ package struct LoadReport: Equatable, Sendable {
     package var epoch: BrokerEpoch
     /// Whether the report lists every partition with load that the broker leads or serves, or only the changed ones.
     package var isComplete: Bool
-    package var disks: [DiskRoom]
+    package var disks: [DiskSpace]
     package var partitions: [Partition]
 
     package init(
-        broker: NodeID, epoch: BrokerEpoch, isComplete: Bool, disks: [DiskRoom],
+        broker: NodeID, epoch: BrokerEpoch, isComplete: Bool, disks: [DiskSpace],
         partitions: [Partition]
     ) {
         self.broker = broker
@@ -100,8 +100,8 @@ package struct LoadReport: Equatable, Sendable {
 package struct ClusterLoad: Sendable {
     private struct Broker: Sendable {
         var epoch: BrokerEpoch
-        var heardAt: MonotonicTime
-        var disks: [DiskRoom]
+        var reportedAt: MonotonicTime
+        var disks: [DiskSpace]
         /// Client reads from its follower replicas.
         var followers: [TopicPartition: PartitionLoad] = [:]
     }
@@ -118,15 +118,15 @@ package struct ClusterLoad: Sendable {
     /// Records a report, ignoring partitions that the image does not assign to the broker.
     ///
     /// - Returns: whether the broker must send a complete report first.
-    package mutating func take(
+    package mutating func record(
         _ report: LoadReport, image: MetadataImage, now: MonotonicTime
     ) -> Bool {
         let id = report.broker
         let known = brokers[id].flatMap { $0.epoch == report.epoch ? $0 : nil }
         guard report.isComplete || known != nil else { return true }
         if report.isComplete { forgetPartitions(ledBy: id, in: image) }
-        var broker = known ?? Broker(epoch: report.epoch, heardAt: now, disks: [])
-        broker.heardAt = now
+        var broker = known ?? Broker(epoch: report.epoch, reportedAt: now, disks: [])
+        broker.reportedAt = now
         broker.disks = report.disks.prefix(Self.maxDisks).map(\.clamped)
         if report.isComplete { broker.followers = [:] }
         for partition in report.partitions {
@@ -173,11 +173,11 @@ package struct ClusterLoad: Sendable {
     }
 
     /// When the broker last reported its load in this epoch; `nil` if it has not.
-    package func heardAt(_ broker: NodeID, epoch: BrokerEpoch) -> MonotonicTime? {
-        brokers[broker].flatMap { $0.epoch == epoch ? $0.heardAt : nil }
+    package func reportedAt(_ broker: NodeID, epoch: BrokerEpoch) -> MonotonicTime? {
+        brokers[broker].flatMap { $0.epoch == epoch ? $0.reportedAt : nil }
     }
 
-    package func disks(of broker: NodeID) -> [DiskRoom] { brokers[broker]?.disks ?? [] }
+    package func disks(of broker: NodeID) -> [DiskSpace] { brokers[broker]?.disks ?? [] }
 }
 
 /// A broker's replica counts, traffic and disk usage.
@@ -188,9 +188,9 @@ package struct BrokerLoad: Equatable, Sendable {
     package var replicas: Int
     /// The client traffic at this broker, and the total size of its replicas.
     package var load = PartitionLoad.zero
-    package var disks: [DiskRoom]
+    package var disks: [DiskSpace]
     /// When the broker reported this; `nil` if it has not.
-    package var heardAt: MonotonicTime?
+    package var reportedAt: MonotonicTime?
 }
 
 /// A partition, identified by topic name, and its load.
@@ -210,7 +210,7 @@ extension ClusterLoad {
             var load = BrokerLoad(
                 id: id, rack: registration.rack, leaders: image.leaderCount(of: id),
                 replicas: image.replicaCount(of: id), disks: disks(of: id),
-                heardAt: heardAt(id, epoch: registration.epoch))
+                reportedAt: reportedAt(id, epoch: registration.epoch))
             for (partition, read) in brokers[id]?.followers ?? [:]
             where image.partition(partition)?.leader != id {
                 load.load += PartitionLoad(bytesOut: read.bytesOut, requests: read.requests)

@@ -5,22 +5,22 @@ package import Metadata
 
 /// The active controller's load balancing state; in memory only.
 package struct LoadBalance: Sendable {
-    private struct Standing: Equatable, Sendable {
+    private struct BrokerSnapshot: Equatable, Sendable {
         var epoch: BrokerEpoch
         var isActive: Bool
     }
 
     package internal(set) var load = ClusterLoad()
     /// The brokers as of the last check.
-    private var standings: [NodeID: Standing] = [:]
+    private var brokerSnapshots: [NodeID: BrokerSnapshot] = [:]
     /// When a broker last joined, left or changed its state.
-    private(set) var steadySince: MonotonicTime
+    private(set) var stableSince: MonotonicTime
     /// The target replicas of the moves that the controller has started.
-    var begun: [TopicPartition: [NodeID]] = [:]
+    var activeMoves: [TopicPartition: [NodeID]] = [:]
     /// No move starts before this time, or the plan would repeat moves that were canceled or failed.
-    private(set) var restsUntil = MonotonicTime.zero
+    private(set) var pausedUntil = MonotonicTime.zero
     /// The reason for the pause, as a clause.
-    private(set) var restCause = ""
+    private(set) var pauseReason = ""
     /// The result of the last balance check, as a sentence.
     var finding = "The load has not been checked yet."
     /// The reason for the moves in progress, as the end of a sentence.
@@ -30,26 +30,27 @@ package struct LoadBalance: Sendable {
 
     /// - Parameter image: has the moves that an earlier controller started.
     init(image: MetadataImage, now: MonotonicTime) {
-        steadySince = now
+        stableSince = now
         for id in image.reassigned {
             guard let state = image.partition(id), state.isBalancing else { continue }
-            begun[id] = state.targetReplicas
+            activeMoves[id] = state.targetReplicas
         }
     }
 
-    mutating func rest(until time: MonotonicTime, as cause: String) {
-        restsUntil = time
-        restCause = cause
+    mutating func pause(until time: MonotonicTime, because cause: String) {
+        pausedUntil = time
+        pauseReason = cause
     }
 
-    mutating func look(at image: MetadataImage, now: MonotonicTime) {
-        var standings: [NodeID: Standing] = [:]
+    mutating func trackBrokers(in image: MetadataImage, now: MonotonicTime) {
+        var brokerSnapshots: [NodeID: BrokerSnapshot] = [:]
         for broker in image.brokers.values {
-            standings[broker.id] = Standing(epoch: broker.epoch, isActive: broker.isActive)
+            brokerSnapshots[broker.id] = BrokerSnapshot(
+                epoch: broker.epoch, isActive: broker.isActive)
         }
-        guard standings != self.standings else { return }
-        self.standings = standings
-        steadySince = now
+        guard brokerSnapshots != self.brokerSnapshots else { return }
+        self.brokerSnapshots = brokerSnapshots
+        stableSince = now
     }
 }
 
@@ -114,13 +115,13 @@ extension PartitionState {
 
 extension ControllerState {
     /// How long the set of brokers must be stable before partitions move.
-    private static let steadyTime = Duration.seconds(20)
+    private static let stabilityPeriod = Duration.seconds(20)
     /// A broker's load report is stale after this time.
-    private static let maxSilence = Duration.seconds(30)
+    private static let maxReportAge = Duration.seconds(30)
     /// How long a move waits for a destination broker that has failed.
-    private static let patience = Duration.seconds(120)
+    private static let stuckMoveTimeout = Duration.seconds(120)
     /// How long balancing pauses after moves were canceled.
-    private static let rest = Duration.seconds(600)
+    private static let pauseDuration = Duration.seconds(600)
     /// How long a partition stays put after it was moved for its traffic.
     private static let holdTime = Duration.seconds(300)
 
@@ -130,7 +131,7 @@ extension ControllerState {
     ///
     /// - Returns: whether the broker must send a complete report first.
     /// - Throws: `STALE_BROKER_EPOCH`.
-    package mutating func takeLoad(
+    package mutating func recordLoad(
         _ report: LoadReport, now: MonotonicTime
     ) throws(Failure) -> Bool {
         guard image.brokers[report.broker]?.epoch == report.epoch else {
@@ -138,23 +139,24 @@ extension ControllerState {
                 .staleBrokerEpoch,
                 "broker \(report.broker) is not registered with epoch \(report.epoch)")
         }
-        return balance.load.take(report, image: image, now: now)
+        return balance.load.record(report, image: image, now: now)
     }
 
     // MARK: Moving partitions
 
     /// Returns the load to balance; `nil` if no moves may start now.
     package mutating func balanceProblem(now: MonotonicTime) -> BalanceProblem? {
-        balance.look(at: image, now: now)
-        for (id, replicas) in balance.begun where image.partition(id)?.targetReplicas != replicas {
-            balance.begun[id] = nil
+        balance.trackBrokers(in: image, now: now)
+        for (id, replicas) in balance.activeMoves
+        where image.partition(id)?.targetReplicas != replicas {
+            balance.activeMoves[id] = nil
             // An operator has canceled or replaced the move, and should not have to do so again at once.
             if let state = image.partition(id), state.finalReplicas != replicas {
-                restAfterEnd(now: now)
+                pauseAfterCancellation(now: now)
             }
         }
-        if image.reassigned.contains(where: { balance.begun[$0] == nil && !waitsInVain($0) }) {
-            restAfterOperator(now: now)
+        if image.reassigned.contains(where: { balance.activeMoves[$0] == nil && !isStuck($0) }) {
+            pauseAfterManualMove(now: now)
         }
         balance.heldUntil = balance.heldUntil.filter { $0.value > now }
         return obstacle(now: now) == nil ? balanceSnapshot : nil
@@ -171,11 +173,11 @@ extension ControllerState {
     /// Starts the moves of a plan whose partitions have not changed since it was computed.
     ///
     /// - Returns: the moves that have started.
-    package mutating func begin(
+    package mutating func startPlan(
         _ plan: Balancer.Plan, now: MonotonicTime
     ) throws(Failure) -> ControllerResult<[Balancer.Move]> {
         guard obstacle(now: now) == nil else {
-            return MetadataDraft(image: image, options: options).result([])
+            return MetadataChangeBuilder(image: image, options: options).result([])
         }
         balance.finding = plan.finding
         balance.cause = plan.reason.map { " because \($0)" } ?? ""
@@ -204,56 +206,58 @@ extension ControllerState {
                 ReassignmentRequest(
                     topic: $0.topic, partition: $0.partition, replicas: $0.to, pinning: .keep)
             }, isBalancing: true)
-        var begun: [Balancer.Move] = []
-        for (move, outcome) in zip(moves, result.reply) where outcome.refusal == nil {
-            begun.append(move)
+        var started: [Balancer.Move] = []
+        for (move, outcome) in zip(moves, result.reply) where outcome.failure == nil {
+            started.append(move)
             guard let topic = image.topicIDs[move.topic] else { continue }
-            balance.begun[TopicPartition(topic: topic, partition: move.partition)] = move.to
+            balance.activeMoves[TopicPartition(topic: topic, partition: move.partition)] = move.to
         }
-        return result.map { _ in begun }
+        return result.map { _ in started }
     }
 
     /// Cancels automatic moves whose destination broker has long been down, cannot use the log, or is full.
     ///
     /// An operator's reassignments are left alone. A move that cannot be canceled yet is retried by the next call.
-    package mutating func giveUpMoves(now: MonotonicTime) -> ControllerResult<
+    package mutating func cancelStuckMoves(now: MonotonicTime) -> ControllerResult<
         [ReassignmentOutcome]
     >? {
-        guard !balance.begun.isEmpty, now - balance.steadySince >= Self.patience else {
+        guard !balance.activeMoves.isEmpty, now - balance.stableSince >= Self.stuckMoveTimeout
+        else {
             return nil
         }
-        let stuck = balance.begun.keys.sorted().filter { id in
+        let stuck = balance.activeMoves.keys.sorted().filter { id in
             guard let state = image.partition(id), state.isBalancing else { return false }
             return state.addingReplicas.contains {
                 !image.isActive($0) || state.offlineReplicas.contains($0) || isFull($0)
             }
         }
         guard !stuck.isEmpty else { return nil }
-        let wishes = stuck.compactMap { id in
+        let requests = stuck.compactMap { id in
             image.topics[id.topic].map {
                 ReassignmentRequest(topic: $0.name, partition: id.partition, replicas: [])
             }
         }
         // They stay in `activeMoves` until the image shows that they have ended.
-        guard let result = try? reassign(wishes),
-            result.reply.contains(where: { $0.refusal == nil })
+        guard let result = try? reassign(requests),
+            result.reply.contains(where: { $0.failure == nil })
         else { return nil }
-        restAfterEnd(now: now)
+        pauseAfterCancellation(now: now)
         return result
     }
 
-    private mutating func restAfterEnd(now: MonotonicTime) {
-        balance.rest(until: now + Self.rest, as: "moves were canceled")
+    private mutating func pauseAfterCancellation(now: MonotonicTime) {
+        balance.pause(until: now + Self.pauseDuration, because: "moves were canceled")
     }
 
     /// Pauses balancing after an operator's reassignment, at metadata levels that cannot pin partitions.
-    package mutating func restAfterOperator(now: MonotonicTime) {
+    package mutating func pauseAfterManualMove(now: MonotonicTime) {
         guard image.featureLevel < MetadataFeatures.pinnedPartitions else { return }
-        balance.rest(until: now + Self.rest, as: "an operator may have moved partitions")
+        balance.pause(
+            until: now + Self.pauseDuration, because: "an operator may have moved partitions")
     }
 
     /// Whether a reassignment waits only for replicas that are offline or whose brokers are down.
-    private func waitsInVain(_ id: TopicPartition) -> Bool {
+    private func isStuck(_ id: TopicPartition) -> Bool {
         guard let state = image.partition(id) else { return false }
         let missing = state.addingReplicas.filter { !state.isr.contains($0) }
         return !missing.isEmpty
@@ -270,7 +274,7 @@ extension ControllerState {
     // MARK: Status
 
     /// Describes what the balancer is doing, or why it is idle.
-    package func balanceSentence(now: MonotonicTime) -> String {
+    package func balancerStatus(now: MonotonicTime) -> String {
         let sentence = obstacle(now: now) ?? balance.finding
         let pinned = image.topics.values.reduce(0) { $0 + $1.partitions.count(where: \.isPinned) }
         guard pinned > 0 else { return sentence }
@@ -287,42 +291,42 @@ extension ControllerState {
             return "Automatic balancing is disabled: auto.balance.enable is false."
         }
         // A broker that has long been down may never return, so moves to it do not block balancing forever.
-        let isPatient = now - balance.steadySince < Self.patience
-        if image.reassigned.contains(where: { isPatient || !waitsInVain($0) }) {
-            let own = balance.begun.isEmpty ? "" : balance.cause
+        let isWithinTimeout = now - balance.stableSince < Self.stuckMoveTimeout
+        if image.reassigned.contains(where: { isWithinTimeout || !isStuck($0) }) {
+            let own = balance.activeMoves.isEmpty ? "" : balance.cause
             let count = image.reassigned.count
             return
                 "\(count) partition\(count == 1 ? " is" : "s are") being reassigned\(own)."
         }
-        guard now >= balance.restsUntil else {
-            return "Balancing is paused because \(balance.restCause)."
+        guard now >= balance.pausedUntil else {
+            return "Balancing is paused because \(balance.pauseReason)."
         }
         let brokers = image.brokers.values.sorted { $0.id < $1.id }
         let down = brokers.first { broker in
             guard !broker.isActive else { return false }
             // Replicas that were only being added to it do not count.
-            let promised = image.reassigned.filter { id in
+            let incoming = image.reassigned.filter { id in
                 image.partition(id)?.addingReplicas.contains(broker.id) ?? false
             }
-            return image.replicaCount(of: broker.id) > promised.count
+            return image.replicaCount(of: broker.id) > incoming.count
         }
         if let down {
             return "Balancing is paused while broker \(down.id) is down."
         }
-        guard now - balance.steadySince >= Self.steadyTime else {
+        guard now - balance.stableSince >= Self.stabilityPeriod else {
             return "Balancing is paused until no broker has joined or left for "
-                + "\(Self.steadyTime.milliseconds / 1_000) seconds."
+                + "\(Self.stabilityPeriod.milliseconds / 1_000) seconds."
         }
         let unready = brokers.first {
             $0.isActive && !readiness.mayLead($0.id, in: image) && image.replicaCount(of: $0.id) > 0
         }
         if let unready { return "Balancing is paused until broker \(unready.id) is ready." }
-        let silent = brokers.first { broker in
+        let unreported = brokers.first { broker in
             guard broker.isActive else { return false }
-            let heardAt = balance.load.heardAt(broker.id, epoch: broker.epoch)
-            return heardAt.map { now - $0 > Self.maxSilence } ?? true
+            let reportedAt = balance.load.reportedAt(broker.id, epoch: broker.epoch)
+            return reportedAt.map { now - $0 > Self.maxReportAge } ?? true
         }
-        return silent.map { "Balancing is paused until broker \($0.id) has reported its load." }
+        return unreported.map { "Balancing is paused until broker \($0.id) has reported its load." }
     }
 }
 
@@ -341,10 +345,10 @@ extension Balancer.Reason: CustomStringConvertible {
         switch self {
         case .fullDisk(let broker): return "the disks of broker \(broker) are nearly full"
         case .uneven(let broker, let measure, let share):
-            guard share > -1 else { return "broker \(broker) has no \(measure.words)" }
+            guard share > -1 else { return "broker \(broker) has no \(measure.label)" }
             let percent = Int(min(abs(share) * 100, 1_000_000).rounded())
             return "broker \(broker) has \(percent) % \(share < 0 ? "fewer" : "more") "
-                + "\(measure.words) than the average"
+                + "\(measure.label) than the average"
         case .unevenTopic(let topic, let measure):
             return
                 "the \(measure == .leaders ? "leaders" : "replicas") of topic \(topic) are spread unevenly"
@@ -353,7 +357,7 @@ extension Balancer.Reason: CustomStringConvertible {
 }
 
 extension Balancer.Measure {
-    fileprivate var words: String {
+    fileprivate var label: String {
         switch self {
         case .size: "bytes on disk"
         case .written: "bytes to write"

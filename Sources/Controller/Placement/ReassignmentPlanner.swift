@@ -12,10 +12,10 @@ package struct ReassignmentPlanner: Sendable {
         /// Whether the broker may be given new replicas.
         package var takesReplicas: Bool
         /// The file systems of its log directories; empty if unknown.
-        package var disks: [DiskRoom]
+        package var disks: [DiskSpace]
 
         package init(
-            id: NodeID, rack: String? = nil, takesReplicas: Bool = true, disks: [DiskRoom] = []
+            id: NodeID, rack: String? = nil, takesReplicas: Bool = true, disks: [DiskSpace] = []
         ) {
             self.id = id
             self.rack = rack
@@ -145,10 +145,11 @@ package struct ReassignmentPlanner: Sendable {
         for index in partitions.indices {
             let partition = partitions[index]
             var replicas = partition.replicas
-            for place in replicas.indices where drained.contains(replicas[place]) {
+            for position in replicas.indices where drained.contains(replicas[position]) {
                 let others = replicas.filter { !drained.contains($0) }
                 let next = plan.best(
-                    beside: others, of: partition.topic, isPreferred: place == 0, without: drained)
+                    beside: others, of: partition.topic, isPreferred: position == 0,
+                    without: drained)
                 guard let next else {
                     throw Failure(
                         .invalidReplicationFactor,
@@ -157,7 +158,7 @@ package struct ReassignmentPlanner: Sendable {
                             + "millrace partition reassign \(partition.topic) --replication-factor "
                             + "\(max(1, replicas.count - 1))")
                 }
-                replicas[place] = next
+                replicas[position] = next
             }
             if replicas != partition.replicas { plan.change(index, to: replicas) }
         }
@@ -186,7 +187,7 @@ package struct ReassignmentPlanner: Sendable {
                 replicas.append(next)
             }
             while replicas.count > max(1, factor) {
-                replicas.remove(at: plan.mostDispensable(replicas))
+                replicas.remove(at: plan.replicaToRemove(replicas))
             }
             if replicas != partition.replicas { plan.change(index, to: replicas) }
         }
@@ -196,16 +197,16 @@ package struct ReassignmentPlanner: Sendable {
     /// Returns the index of the replica to remove.
     ///
     /// It prefers, in this order: a broker that takes no replicas, a rack with several, a follower, the fullest broker.
-    private func mostDispensable(_ replicas: [NodeID]) -> Int {
-        let takers = Set(brokers.filter(\.takesReplicas).map(\.id))
-        func worth(_ place: Int) -> [Int] {
-            let broker = replicas[place]
+    private func replicaToRemove(_ replicas: [NodeID]) -> Int {
+        let available = Set(brokers.filter(\.takesReplicas).map(\.id))
+        func keepScore(_ position: Int) -> [Int] {
+            let broker = replicas[position]
             return [
-                takers.contains(broker) ? 1 : 0,
-                -replicas.count { rack($0) == rack(broker) }, place == 0 ? 1 : 0,
-                -(loads[broker]?.replicas ?? 0), -place,
+                available.contains(broker) ? 1 : 0,
+                -replicas.count { rack($0) == rack(broker) }, position == 0 ? 1 : 0,
+                -(loads[broker]?.replicas ?? 0), -position,
             ]
         }
-        return replicas.indices.min { worth($0).lexicographicallyPrecedes(worth($1)) } ?? 0
+        return replicas.indices.min { keepScore($0).lexicographicallyPrecedes(keepScore($1)) } ?? 0
     }
 }

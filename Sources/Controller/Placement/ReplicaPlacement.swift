@@ -23,7 +23,7 @@ struct ReplicaPlacement {
         /// By leader index: how often the broker is that leader's first follower.
         var behind: [Int]
         /// Counts by position among the followers.
-        var atPlace: [Int] = []
+        var atPosition: [Int] = []
     }
 
     private var candidates: [Candidate]
@@ -51,16 +51,16 @@ struct ReplicaPlacement {
 
     /// Continues the placement of existing partitions, which the counts in `brokers` must include.
     init(brokers: [Candidate], continuing partitions: some Sequence<PartitionState>) {
-        var places: [NodeID: Int] = [:]
-        for (index, broker) in brokers.enumerated() { places[broker.id] = index }
+        var brokerIndices: [NodeID: Int] = [:]
+        for (index, broker) in brokers.enumerated() { brokerIndices[broker.id] = index }
         var last: Int?
         var known: [[Int]] = []
         for partition in partitions {
-            last = partition.preferredLeader.flatMap { places[$0] } ?? last
-            known.append(partition.replicas.map { places[$0] ?? -1 })
+            last = partition.preferredLeader.flatMap { brokerIndices[$0] } ?? last
+            known.append(partition.replicas.map { brokerIndices[$0] ?? -1 })
         }
         self.init(brokers: brokers, rotation: last.map { ($0 + 1) % brokers.count } ?? 0)
-        for replicas in known { note(replicas) }
+        for replicas in known { countPartition(replicas) }
     }
 
     /// Returns the next partition's replicas, preferred leader first; at most one per broker.
@@ -74,19 +74,21 @@ struct ReplicaPlacement {
         }
         var chosen = [leader]
         while chosen.count < min(count, candidates.count) {
-            let place = chosen.count - 1
+            let followerPosition = chosen.count - 1
             let next = best(of: candidates.indices.filter { !chosen.contains($0) }) { index in
                 let load = loads[index]
                 return Cost(
                     fields: (
                         chosen.count { racks[$0] == racks[index] }, load.replicas,
-                        load.behind[leader], place < load.atPlace.count ? load.atPlace[place] : 0,
+                        load.behind[leader],
+                        followerPosition < load.atPosition.count
+                            ? load.atPosition[followerPosition] : 0,
                         candidates[index].replicas
                     ))
             }
             chosen.append(next)
         }
-        note(chosen)
+        countPartition(chosen)
         candidates[leader].preferred += 1
         for index in chosen { candidates[index].replicas += 1 }
         return chosen.map { candidates[$0].id }
@@ -95,16 +97,18 @@ struct ReplicaPlacement {
     /// Counts a partition of this topic.
     ///
     /// - Parameter replicas: candidate indices, preferred leader first; -1 for a broker that is not a candidate.
-    private mutating func note(_ replicas: [Int]) {
+    private mutating func countPartition(_ replicas: [Int]) {
         guard let leader = replicas.first else { return }
         if leader >= 0 { loads[leader].preferred += 1 }
         for (position, index) in replicas.enumerated() where index >= 0 {
             loads[index].replicas += 1
             guard position > 0 else { continue }
-            let place = position - 1
-            if place == 0, leader >= 0 { loads[index].behind[leader] += 1 }
-            while loads[index].atPlace.count <= place { loads[index].atPlace.append(0) }
-            loads[index].atPlace[place] += 1
+            let followerPosition = position - 1
+            if followerPosition == 0, leader >= 0 { loads[index].behind[leader] += 1 }
+            while loads[index].atPosition.count <= followerPosition {
+                loads[index].atPosition.append(0)
+            }
+            loads[index].atPosition[followerPosition] += 1
         }
     }
 

@@ -14,11 +14,11 @@ struct ClusterChange: Equatable, Sendable {
     /// The time of its last record, in milliseconds since 1970.
     var timestamp: Int64
     var kind: Kind
-    var sentence: String
+    var message: String
     var topic: String?
     var node: NodeID?
     /// Whether something failed or was lost.
-    var isTrouble = false
+    var isProblem = false
 }
 
 /// Builds cluster changes from the metadata log, which is read backwards from its end.
@@ -31,7 +31,7 @@ struct Timeline: Sendable {
     /// The names of deleted topics.
     private var names: [TopicID: String]
     /// Newest first.
-    private var drafts: [ChangeDraft] = []
+    private var builders: [ClusterChangeBuilder] = []
 
     init(image: MetadataImage, deletedNames: [TopicID: String]) {
         self.image = image
@@ -39,36 +39,37 @@ struct Timeline: Sendable {
     }
 
     /// The number of changes; the oldest may still absorb earlier batches.
-    var count: Int { drafts.count }
+    var count: Int { builders.count }
 
     /// Adds whole batches, in log order, that directly precede those added so far.
     mutating func prepend(_ entries: [MetadataLogEntry]) {
-        var batches: [ChangeDraft] = []
+        var batches: [ClusterChangeBuilder] = []
         for entry in entries {
             if batches.last?.offset != entry.batchOffset {
-                batches.append(ChangeDraft(offset: entry.batchOffset, timestamp: entry.timestamp))
+                batches.append(
+                    ClusterChangeBuilder(offset: entry.batchOffset, timestamp: entry.timestamp))
             }
             switch entry.content {
             case .control(let type, let json):
-                batches[batches.count - 1].take(control: type, json: json, epoch: entry.epoch)
+                batches[batches.count - 1].add(control: type, json: json, epoch: entry.epoch)
             case .record(let bytes):
                 // An undecodable committed record stops the controller, so this is not expected.
                 guard let record = try? MetadataRecord(decoding: bytes) else { continue }
                 if case .topic(let id, let name, _, _) = record { names[id] = name }
-                batches[batches.count - 1].take(record, image: image)
+                batches[batches.count - 1].add(record, image: image)
             }
         }
         for batch in batches.reversed() where batch.kind != nil {
-            if drafts.isEmpty || !drafts[drafts.count - 1].absorb(earlier: batch) {
-                drafts.append(batch)
+            if builders.isEmpty || !builders[builders.count - 1].merge(earlier: batch) {
+                builders.append(batch)
             }
         }
     }
 
     /// Returns the changes, newest first.
     func changes(limit: Int) -> [ClusterChange] {
-        drafts.prefix(limit).compactMap { draft in
-            draft.change { image.topics[$0]?.name ?? names[$0] ?? "\($0)" }
+        builders.prefix(limit).compactMap { builder in
+            builder.change { image.topics[$0]?.name ?? names[$0] ?? "\($0)" }
         }
     }
 }

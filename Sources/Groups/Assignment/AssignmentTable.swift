@@ -14,10 +14,10 @@ struct AssignmentTable {
     let racks: @Sendable (TopicPartition) -> Set<String>
 
     init(_ problem: AssignmentProblem) {
-        func place(_ member: AssignmentProblem.Member) -> (Int, String, String) {
+        func sortKey(_ member: AssignmentProblem.Member) -> (Int, String, String) {
             (member.instance == nil ? 1 : 0, member.instance ?? "", member.id)
         }
-        members = problem.members.sorted { place($0) < place($1) }
+        members = problem.members.sorted { sortKey($0) < sortKey($1) }
         topics = problem.topics.sorted { ($0.name, $0.id) < ($1.name, $1.id) }
         var numbers: [TopicID: Int] = [:]
         var first = [0]
@@ -67,16 +67,17 @@ struct AssignmentTable {
     }
 
     /// Converts owner indexes to a sorted list of partitions per member id.
-    func shares(_ owners: [Int?]) -> [String: [TopicPartition]] {
-        var shares = [[TopicPartition]](repeating: [], count: members.count)
+    func assignments(_ owners: [Int?]) -> [String: [TopicPartition]] {
+        var assignments = [[TopicPartition]](repeating: [], count: members.count)
         for topic in topics.indices.sorted(by: { topics[$0].id < topics[$1].id }) {
             for number in partitions(of: topic) {
                 if let owner = owners[number] {
-                    shares[owner].append(partition(number, of: topic))
+                    assignments[owner].append(partition(number, of: topic))
                 }
             }
         }
         return Dictionary(
-            zip(members.map(\.id), shares), uniquingKeysWith: { first, second in first + second })
+            zip(members.map(\.id), assignments),
+            uniquingKeysWith: { first, second in first + second })
     }
 }

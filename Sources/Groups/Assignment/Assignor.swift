@@ -56,20 +56,20 @@ package enum Assignor: String, Sendable, CaseIterable {
         let owners =
             switch self {
             case .uniform: UniformAssignment.owners(table)
-            case .range: Self.ranges(table)
-            case .roundRobin: Self.turns(table)
+            case .range: Self.assignRanges(table)
+            case .roundRobin: Self.assignRoundRobin(table)
             }
-        return table.shares(owners)
+        return table.assignments(owners)
     }
 
-    private static func ranges(_ table: AssignmentTable) -> [Int?] {
+    private static func assignRanges(_ table: AssignmentTable) -> [Int?] {
         var owners = [Int?](repeating: nil, count: table.partitionCount)
         for (topic, members) in table.subscribers.enumerated() where !members.isEmpty {
             let partitions = table.partitions(of: topic)
             let (share, larger) = partitions.count.quotientAndRemainder(dividingBy: members.count)
             var start = partitions.lowerBound
-            for (place, member) in members.enumerated() {
-                let end = start + share + (place < larger ? 1 : 0)
+            for (index, member) in members.enumerated() {
+                let end = start + share + (index < larger ? 1 : 0)
                 for partition in start..<end { owners[partition] = member }
                 start = end
             }
@@ -77,17 +77,17 @@ package enum Assignor: String, Sendable, CaseIterable {
         return owners
     }
 
-    private static func turns(_ table: AssignmentTable) -> [Int?] {
+    private static func assignRoundRobin(_ table: AssignmentTable) -> [Int?] {
         var owners = [Int?](repeating: nil, count: table.partitionCount)
         var turn = 0
         for (topic, members) in table.subscribers.enumerated() where !members.isEmpty {
             // Skip to the next member that subscribes to this topic.
-            var place = members.firstIndex { $0 >= turn } ?? members.count
+            var index = members.firstIndex { $0 >= turn } ?? members.count
             for partition in table.partitions(of: topic) {
-                if place == members.count { place = 0 }
-                owners[partition] = members[place]
-                turn = members[place] + 1
-                place += 1
+                if index == members.count { index = 0 }
+                owners[partition] = members[index]
+                turn = members[index] + 1
+                index += 1
             }
         }
         return owners

@@ -6,7 +6,7 @@ import HeapModule
 struct FlowNetwork {
     private struct Arc {
         var end: Int
-        var room: Int
+        var capacity: Int
         var cost: Int
     }
 
@@ -27,34 +27,34 @@ struct FlowNetwork {
     private var arcs: [Arc] = []
     private var outgoing: [[Int]]
     /// Node potentials, which keep the reduced cost of every residual arc non-negative.
-    private var prices: [Int]
+    private var potentials: [Int]
     private var steps: [Int] = []
 
     init(nodeCount: Int) {
         outgoing = Array(repeating: [], count: nodeCount)
-        prices = Array(repeating: 0, count: nodeCount)
+        potentials = Array(repeating: 0, count: nodeCount)
     }
 
     /// - Parameter cost: the non-negative cost per unit of flow.
     /// - Returns: the arc's index, for `flow`.
     @discardableResult
-    mutating func connect(_ start: Int, to end: Int, room: Int, cost: Int = 0) -> Int {
+    mutating func connect(_ start: Int, to end: Int, capacity: Int, cost: Int = 0) -> Int {
         let number = arcs.count
-        arcs.append(Arc(end: end, room: room, cost: cost))
-        arcs.append(Arc(end: start, room: 0, cost: -cost))
+        arcs.append(Arc(end: end, capacity: capacity, cost: cost))
+        arcs.append(Arc(end: start, capacity: 0, cost: -cost))
         outgoing[start].append(number)
         outgoing[end].append(number + 1)
         return number
     }
 
-    func flow(_ arc: Int) -> Int { arcs[arc + 1].room }
+    func flow(_ arc: Int) -> Int { arcs[arc + 1].capacity }
 
-    mutating func fill() {
-        while findWays() { fillWays() }
+    mutating func solve() {
+        while findShortestPaths() { pushBlockingFlow() }
     }
 
     /// Computes the cost and hop count of the shortest paths; returns `false` if the sink is unreachable.
-    private mutating func findWays() -> Bool {
+    private mutating func findShortestPaths() -> Bool {
         var distances = [Int](repeating: .max, count: outgoing.count)
         steps = distances
         var open = Heap<Reached>()
@@ -65,9 +65,10 @@ struct FlowNetwork {
             guard next.distance == distances[next.node], next.steps == steps[next.node] else {
                 continue  // A stale heap entry.
             }
-            for number in outgoing[next.node] where arcs[number].room > 0 {
+            for number in outgoing[next.node] where arcs[number].capacity > 0 {
                 let arc = arcs[number]
-                let distance = next.distance + arc.cost + prices[next.node] - prices[arc.end]
+                let distance =
+                    next.distance + arc.cost + potentials[next.node] - potentials[arc.end]
                 guard (distance, next.steps + 1) < (distances[arc.end], steps[arc.end]) else {
                     continue
                 }
@@ -78,26 +79,26 @@ struct FlowNetwork {
         }
         let farthest = distances[Self.sink]
         guard farthest < .max else { return false }
-        for node in prices.indices { prices[node] += min(distances[node], farthest) }
+        for node in potentials.indices { potentials[node] += min(distances[node], farthest) }
         return true
     }
 
-    private mutating func fillWays() {
+    private mutating func pushBlockingFlow() {
         var tried = [Int](repeating: 0, count: outgoing.count)
-        var way: [Int] = []
+        var path: [Int] = []
         while true {
-            let node = way.last.map { arcs[$0].end } ?? Self.source
+            let node = path.last.map { arcs[$0].end } ?? Self.source
             if node == Self.sink {
-                let amount = way.reduce(.max) { min($0, arcs[$1].room) }
-                for arc in way {
-                    arcs[arc].room -= amount
-                    arcs[arc ^ 1].room += amount
+                let amount = path.reduce(.max) { min($0, arcs[$1].capacity) }
+                for arc in path {
+                    arcs[arc].capacity -= amount
+                    arcs[arc ^ 1].capacity += amount
                 }
-                let full = way.firstIndex { arcs[$0].room == 0 } ?? 0
-                way.removeSubrange(full...)
+                let full = path.firstIndex { arcs[$0].capacity == 0 } ?? 0
+                path.removeSubrange(full...)
             } else if let arc = nextArc(from: node, &tried[node]) {
-                way.append(arc)
-            } else if let last = way.popLast() {
+                path.append(arc)
+            } else if let last = path.popLast() {
                 tried[arcs[last ^ 1].end] += 1
             } else {
                 return
@@ -109,8 +110,8 @@ struct FlowNetwork {
         while tried < outgoing[node].count {
             let number = outgoing[node][tried]
             let arc = arcs[number]
-            if arc.room > 0, steps[arc.end] == steps[node] + 1,
-                arc.cost + prices[node] == prices[arc.end]
+            if arc.capacity > 0, steps[arc.end] == steps[node] + 1,
+                arc.cost + potentials[node] == potentials[arc.end]
             {
                 return number
             }
@@ -126,7 +127,7 @@ struct FlowNetwork {
         var found = Set(nodes)
         var open = nodes
         while let node = open.popLast() {
-            for number in outgoing[node] where arcs[backwards ? number ^ 1 : number].room > 0 {
+            for number in outgoing[node] where arcs[backwards ? number ^ 1 : number].capacity > 0 {
                 let end = arcs[number].end
                 guard end != Self.source, end != Self.sink, found.insert(end).inserted else {
                     continue

@@ -7,16 +7,16 @@ struct UniformAssignment {
     static func owners(_ table: AssignmentTable) -> [Int?] {
         var assignment = UniformAssignment(table)
         var open = [
-            SharingNetwork.Part(
+            AssignmentNetwork.Subproblem(
                 bundles: assignment.makeBundles(), members: Array(table.members.indices))
         ]
         while let part = open.popLast() {
             guard
-                let network = SharingNetwork(part, of: table, current: assignment.current)
+                let network = AssignmentNetwork(part, of: table, current: assignment.current)
             else { continue }
-            assignment.deal(by: network)
+            assignment.distribute(by: network)
             // Solve each unbalanced subproblem again separately.
-            open += network.unevenParts()
+            open += network.unbalancedSubproblems()
         }
         return assignment.owners
     }
@@ -27,17 +27,17 @@ struct UniformAssignment {
         owners = Array(repeating: nil, count: table.partitionCount)
     }
 
-    private func makeBundles() -> [SharingNetwork.Bundle] {
+    private func makeBundles() -> [AssignmentNetwork.Bundle] {
         let hasRacks = table.members.contains { $0.rack != nil }
         return table.topics.indices.flatMap { topic in
-            var bundles: [SharingNetwork.Bundle] = []
+            var bundles: [AssignmentNetwork.Bundle] = []
             var places: [Set<String>: Int] = [:]
             for number in table.partitions(of: topic) {
                 let racks = hasRacks ? table.racks(table.partition(number, of: topic)) : []
                 let place = places[racks] ?? bundles.count
                 if place == bundles.count {
                     places[racks] = place
-                    bundles.append(SharingNetwork.Bundle(topic: topic, racks: racks))
+                    bundles.append(AssignmentNetwork.Bundle(topic: topic, racks: racks))
                 }
                 bundles[place].partitions.append(number)
             }
@@ -46,8 +46,8 @@ struct UniformAssignment {
     }
 
     /// Converts the network's partition counts into concrete partitions.
-    private mutating func deal(by network: SharingNetwork) {
-        var pools = [[Int]](repeating: [], count: network.teamCount)
+    private mutating func distribute(by network: AssignmentNetwork) {
+        var pools = [[Int]](repeating: [], count: network.memberClassCount)
         for (place, bundle) in network.bundles.enumerated() {
             var kept = network.kept(of: place)
             var rest: [Int] = []
@@ -66,15 +66,15 @@ struct UniformAssignment {
         }
         for (team, pool) in pools.enumerated() {
             // Round-robin, so that the partitions of a busy topic spread over several members.
-            var takers = network.takers(in: team)
+            var recipients = network.recipients(in: team)
             var rest = pool[...]
-            while !takers.isEmpty {
-                for (place, partition) in zip(takers.indices, rest) {
-                    owners[partition] = takers[place].member
-                    takers[place].count -= 1
+            while !recipients.isEmpty {
+                for (place, partition) in zip(recipients.indices, rest) {
+                    owners[partition] = recipients[place].member
+                    recipients[place].count -= 1
                 }
-                rest = rest.dropFirst(takers.count)
-                takers.removeAll { $0.count == 0 }
+                rest = rest.dropFirst(recipients.count)
+                recipients.removeAll { $0.count == 0 }
             }
         }
     }

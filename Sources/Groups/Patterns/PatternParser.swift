@@ -23,16 +23,17 @@ struct PatternParser {
     /// - Throws: `INVALID_REGULAR_EXPRESSION`.
     mutating func parse() throws(Failure) -> [PatternInstruction] {
         guard characters.count <= Self.maxInstructions else {
-            throw problem("it is longer than \(Self.maxInstructions) characters", at: 0)
+            throw syntaxError("it is longer than \(Self.maxInstructions) characters", at: 0)
         }
         let program = try alternatives()
         guard position == characters.count else {
-            throw problem("this ')' closes nothing; write '\\)' for the character", at: position)
+            throw syntaxError(
+                "this ')' closes nothing; write '\\)' for the character", at: position)
         }
         return program
     }
 
-    private func problem(_ what: String, at position: Int) -> Failure {
+    private func syntaxError(_ what: String, at position: Int) -> Failure {
         let place =
             position < characters.count
             ? "character \(position + 1) ('\(visible(characters[position]))')"
@@ -54,13 +55,13 @@ struct PatternParser {
         position < characters.count ? characters[position] : nil
     }
 
-    private mutating func take(_ text: String) -> Bool {
+    private mutating func accept(_ text: String) -> Bool {
         guard characters[position...].starts(with: text.unicodeScalars) else { return false }
         position += text.unicodeScalars.count
         return true
     }
 
-    private mutating func takeNumber() -> Int? {
+    private mutating func acceptNumber() -> Int? {
         let digits = characters[position...].prefix { ("0"..."9").contains($0) }
         position += digits.count
         // Nine digits already exceed every limit, so the rest can be ignored.
@@ -72,7 +73,7 @@ struct PatternParser {
 
     private mutating func alternatives() throws(Failure) -> Program {
         var parts = [try sequence()]
-        while take("|") { parts.append(try sequence()) }
+        while accept("|") { parts.append(try sequence()) }
         let last = parts.removeLast()
         // Each but the last is followed by a jump to the end.
         var program: Program = []
@@ -89,8 +90,8 @@ struct PatternParser {
         var program: Program = []
         while let character = next, character != "|", character != ")" {
             let start = position
-            if take("\\Q") {
-                while position < characters.count, !take("\\E") {
+            if accept("\\Q") {
+                while position < characters.count, !accept("\\E") {
                     program.append(literal(characters[position]))
                     position += 1
                 }
@@ -109,7 +110,7 @@ struct PatternParser {
     }
 
     private func tooLarge(at place: Int) -> Failure {
-        problem("the compiled pattern takes too much memory; reduce repetitions", at: place)
+        syntaxError("the compiled pattern takes too much memory; reduce repetitions", at: place)
     }
 
     private func literal(_ character: Unicode.Scalar) -> PatternInstruction {
@@ -125,7 +126,7 @@ struct PatternParser {
         case "[": return [.character(try characterClass())]
         case "\\": return [try escape()]
         case "*", "+", "?":
-            throw problem(
+            throw syntaxError(
                 "there is nothing before it to repeat; write '\\\(character)' for the character",
                 at: start)
         default: break
@@ -143,26 +144,26 @@ struct PatternParser {
         let start = position
         position += 1
         let outerCase = ignoresCase
-        if take("?") {
+        if accept("?") {
             guard try !groupKind(from: start) else { return [] }
         }
         depth += 1
         defer { depth -= 1 }
         guard depth <= Self.maxDepth else {
-            throw problem("groups are nested more than \(Self.maxDepth) deep", at: start)
+            throw syntaxError("groups are nested more than \(Self.maxDepth) deep", at: start)
         }
         let program = try alternatives()
-        guard take(")") else { throw problem("this group has no ')'", at: start) }
+        guard accept(")") else { throw syntaxError("this group has no ')'", at: start) }
         ignoresCase = outerCase
         return program
     }
 
     /// Parses what follows `(?`, and returns whether the group ended, as in `(?i)`.
     private mutating func groupKind(from start: Int) throws(Failure) -> Bool {
-        if take("P<") || take("<") {
+        if accept("P<") || accept("<") {
             let name = characters[position...].prefix { CharacterRanges.word.contains($0.value) }
             position += name.count
-            guard !name.isEmpty, take(">") else {
+            guard !name.isEmpty, accept(">") else {
                 throw unknownGroup(at: start)
             }
             return false
@@ -180,11 +181,11 @@ struct PatternParser {
             default: throw unknownGroup(at: start)
             }
         }
-        throw problem("this group has no ')'", at: start)
+        throw syntaxError("this group has no ')'", at: start)
     }
 
     private func unknownGroup(at start: Int) -> Failure {
-        problem(
+        syntaxError(
             "this kind of group is not known; use (…), (?:…), (?<name>…), (?i) or (?i:…)",
             at: start)
     }
@@ -195,10 +196,10 @@ struct PatternParser {
         let start = position
         guard let (least, most) = try repetition() else { return part }
         // Lazy forms match the same names.
-        _ = take("?")
+        _ = accept("?")
         let second = position
         guard try repetition() == nil else {
-            throw problem("the expression is already repeated; wrap it in a group", at: second)
+            throw syntaxError("the expression is already repeated; wrap it in a group", at: second)
         }
         guard (part.count + 2) * max(least + 1, most ?? 0) <= Self.maxInstructions else {
             throw tooLarge(at: start)
@@ -215,25 +216,25 @@ struct PatternParser {
 
     /// Parses a quantifier and returns its bounds; `nil` if there is none.
     private mutating func repetition() throws(Failure) -> (least: Int, most: Int?)? {
-        if take("*") { return (0, nil) }
-        if take("+") { return (1, nil) }
-        if take("?") { return (0, 1) }
+        if accept("*") { return (0, nil) }
+        if accept("+") { return (1, nil) }
+        if accept("?") { return (0, 1) }
         let start = position
-        guard take("{") else { return nil }
-        let least = takeNumber()
-        let most = take(",") ? takeNumber() : least
+        guard accept("{") else { return nil }
+        let least = acceptNumber()
+        let most = accept(",") ? acceptNumber() : least
         let isOpen = position > start + 1 && characters[position - 1] == ","
-        guard let least, take("}") else {
+        guard let least, accept("}") else {
             // A brace that does not start a valid quantifier is a literal.
             position = start
             return nil
         }
         guard max(least, most ?? 0) <= Self.maxRepetitions else {
-            throw problem(
+            throw syntaxError(
                 "at most \(Self.maxRepetitions) repetitions are allowed", at: start)
         }
         guard isOpen || least <= most ?? 0 else {
-            throw problem("the smaller number must come first", at: start)
+            throw syntaxError("the smaller number must come first", at: start)
         }
         return (least, isOpen ? nil : most)
     }
@@ -242,29 +243,29 @@ struct PatternParser {
 
     private mutating func escape() throws(Failure) -> PatternInstruction {
         let start = position
-        if take("\\b") { return .check(.wordBoundary) }
-        if take("\\B") { return .check(.noWordBoundary) }
-        if take("\\A") { return .check(.start) }
-        if take("\\z") { return .check(.end) }
-        if let set = takeNamedClass() { return .character(set) }
+        if accept("\\b") { return .check(.wordBoundary) }
+        if accept("\\B") { return .check(.noWordBoundary) }
+        if accept("\\A") { return .check(.start) }
+        if accept("\\z") { return .check(.end) }
+        if let set = acceptNamedClass() { return .character(set) }
         let character = try escapedCharacter(from: start)
         return literal(character)
     }
 
-    private mutating func takeNamedClass() -> CharacterRanges? {
-        if take("\\d") { return .digit }
-        if take("\\D") { return CharacterRanges.digit.inverted }
-        if take("\\w") { return .word }
-        if take("\\W") { return CharacterRanges.word.inverted }
-        if take("\\s") { return .space }
-        if take("\\S") { return CharacterRanges.space.inverted }
+    private mutating func acceptNamedClass() -> CharacterRanges? {
+        if accept("\\d") { return .digit }
+        if accept("\\D") { return CharacterRanges.digit.inverted }
+        if accept("\\w") { return .word }
+        if accept("\\W") { return CharacterRanges.word.inverted }
+        if accept("\\s") { return .space }
+        if accept("\\S") { return CharacterRanges.space.inverted }
         return nil
     }
 
     private mutating func escapedCharacter(from start: Int) throws(Failure) -> Unicode.Scalar {
         position += 1
         guard let character = next else {
-            throw problem("a character must follow; write '\\\\' for a backslash", at: start)
+            throw syntaxError("a character must follow; write '\\\\' for a backslash", at: start)
         }
         position += 1
         switch character {
@@ -281,22 +282,22 @@ struct PatternParser {
             character.isASCII && !CharacterRanges.word.contains(character.value)
             || character == "_"
         guard isPunctuation else {
-            throw problem("'\\\(visible(character))' is not known", at: start)
+            throw syntaxError("'\\\(visible(character))' is not known", at: start)
         }
         return character
     }
 
     /// Parses the digits of `\x41` or `\x{41}`.
     private mutating func hexadecimal(from start: Int) throws(Failure) -> Unicode.Scalar {
-        let isLong = take("{")
+        let isLong = accept("{")
         let digits = characters[position...].prefix(isLong ? 6 : 2).prefix {
             $0.properties.isASCIIHexDigit
         }
         position += digits.count
         let number = UInt32(String(String.UnicodeScalarView(digits)), radix: 16)
         guard let number, let character = Unicode.Scalar(number),
-            isLong ? take("}") : digits.count == 2
-        else { throw problem("the hexadecimal escape is invalid", at: start) }
+            isLong ? accept("}") : digits.count == 2
+        else { throw syntaxError("the hexadecimal escape is invalid", at: start) }
         return character
     }
 
@@ -304,14 +305,14 @@ struct PatternParser {
     private mutating func characterClass() throws(Failure) -> CharacterRanges {
         let start = position
         position += 1
-        let isInverted = take("^")
+        let isInverted = accept("^")
         var ranges: [ClosedRange<UInt32>] = []
         let first = position
         while position == first || next != "]" {
-            guard next != nil else { throw problem("this class has no ']'", at: start) }
-            if take("[:") {
+            guard next != nil else { throw syntaxError("this class has no ']'", at: start) }
+            if accept("[:") {
                 ranges += try posixClass().ranges
-            } else if let set = takeNamedClass() {
+            } else if let set = acceptNamedClass() {
                 ranges += set.ranges
             } else {
                 ranges.append(try range())
@@ -325,12 +326,12 @@ struct PatternParser {
 
     private mutating func posixClass() throws(Failure) -> CharacterRanges {
         let start = position - 2
-        let isInverted = take("^")
+        let isInverted = accept("^")
         let name = characters[position...].prefix { ("a"..."z").contains($0) }
         position += name.count
-        guard let set = CharacterRanges.posix(String(String.UnicodeScalarView(name))), take(":]")
+        guard let set = CharacterRanges.posix(String(String.UnicodeScalarView(name))), accept(":]")
         else {
-            throw problem("there is no such class; use [:alpha:], [:digit:], …", at: start)
+            throw syntaxError("there is no such class; use [:alpha:], [:digit:], …", at: start)
         }
         return isInverted ? set.inverted : set
     }
@@ -345,14 +346,14 @@ struct PatternParser {
         position += 1
         let upper = try classCharacter().value
         guard lower <= upper else {
-            throw problem("the range's last character comes before its first", at: start)
+            throw syntaxError("the range's last character comes before its first", at: start)
         }
         return lower...upper
     }
 
     private mutating func classCharacter() throws(Failure) -> Unicode.Scalar {
         let start = position
-        guard let character = next else { throw problem("this class has no ']'", at: start) }
+        guard let character = next else { throw syntaxError("this class has no ']'", at: start) }
         if character == "\\" { return try escapedCharacter(from: start) }
         position += 1
         return character

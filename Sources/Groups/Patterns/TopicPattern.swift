@@ -23,20 +23,20 @@ package struct TopicPattern: Equatable, Sendable {
     package func matches(_ name: String) -> Bool {
         // Thompson's algorithm: advance all NFA states together, one character at a time, without backtracking.
         let characters = name.unicodeScalars.map(\.value)
-        var places: [Int] = []
+        var states: [Int] = []
         // The last position at which each instruction was reached.
         var reached = [Int](repeating: -1, count: program.count + 1)
-        reach(0, at: 0, of: characters, &places, &reached)
+        addClosure(0, at: 0, of: characters, &states, &reached)
         for (position, character) in characters.enumerated() {
             var next: [Int] = []
-            for place in places {
+            for place in states {
                 guard case .character(let set) = program[place], set.contains(character) else {
                     continue
                 }
-                reach(place + 1, at: position + 1, of: characters, &next, &reached)
+                addClosure(place + 1, at: position + 1, of: characters, &next, &reached)
             }
             guard !next.isEmpty || reached[program.count] == position + 1 else { return false }
-            places = next
+            states = next
         }
         return reached[program.count] == characters.count
     }
@@ -57,8 +57,8 @@ package struct TopicPattern: Equatable, Sendable {
     }
 
     /// Adds the character instructions in the epsilon closure of `start`.
-    private func reach(
-        _ start: Int, at position: Int, of characters: [UInt32], _ places: inout [Int],
+    private func addClosure(
+        _ start: Int, at position: Int, of characters: [UInt32], _ states: inout [Int],
         _ reached: inout [Int]
     ) {
         var open = [start]
@@ -67,7 +67,7 @@ package struct TopicPattern: Equatable, Sendable {
             reached[place] = position
             guard place < program.count else { continue }
             switch program[place] {
-            case .character: places.append(place)
+            case .character: states.append(place)
             case .jump(let distance): open.append(place + distance)
             case .split(let distance):
                 open.append(place + distance)

@@ -24,11 +24,11 @@ extension KafkaAdmin {
         do throws(Failure) {
             return Kafka.DescribeQuorum.Response(
                 to: request,
-                try await ask(
+                try await sendToController(
                     "Quorum/DescribeQuorum", WireDescribeQuorumRequest(), for: context.caller),
                 topic: Self.metadataTopic)
         } catch {
-            let (code, message) = error.kafkaAnswer
+            let (code, message) = error.kafkaError
             return Kafka.DescribeQuorum.Response(error: code, errorMessage: message)
         }
     }
@@ -41,7 +41,7 @@ extension KafkaAdmin {
             try await update(request, for: context.caller)
             response.results = request.featureUpdates.map { .init(feature: $0.feature) }
         } catch {
-            (response.error, response.errorMessage) = error.kafkaAnswer
+            (response.error, response.errorMessage) = error.kafkaError
         }
         return response
     }
@@ -53,11 +53,11 @@ extension KafkaAdmin {
         do throws(Failure) {
             var wire = WireUnregisterBrokerRequest()
             wire.id = request.brokerID
-            let _: WireUnregisterBrokerResponse = try await ask(
+            let _: WireUnregisterBrokerResponse = try await sendToController(
                 "Admin/UnregisterBroker", wire, for: context.caller)
-            await spread.untilAllKnow()
+            await spread.waitForAllBrokers()
         } catch {
-            (response.error, response.errorMessage) = error.kafkaAnswer
+            (response.error, response.errorMessage) = error.kafkaError
         }
         return response
     }
@@ -70,18 +70,19 @@ extension KafkaAdmin {
         try services.cluster.authorize(wire.adminOperation, of: caller)
         wire.validateOnly = request.validateOnly
         for update in request.featureUpdates {
-            let isAsItIs = KafkaVersions.fixedFeatures.contains {
+            let isUnchanged = KafkaVersions.fixedFeatures.contains {
                 $0 == (update.feature, update.maxVersionLevel)
             }
-            if isAsItIs { continue }
+            if isUnchanged { continue }
             var level = WireFeatureUpdate()
             level.name = update.feature
             level.level = Int32(update.maxVersionLevel)
             wire.updates.append(level)
         }
         guard !wire.updates.isEmpty else { return }
-        let _: WireUpdateFeaturesResponse = try await ask("Admin/UpdateFeatures", wire, for: caller)
-        await spread.untilAllKnow()
+        let _: WireUpdateFeaturesResponse = try await sendToController(
+            "Admin/UpdateFeatures", wire, for: caller)
+        await spread.waitForAllBrokers()
     }
 
     private func describe(
@@ -111,8 +112,8 @@ extension KafkaAdmin {
 extension MetadataService {
     /// The broker that clients are given as the controller: any unfenced one, since all forward admin requests.
     var adminBroker: NodeID? {
-        let serving = metadata.current.brokers.values.filter { !$0.fenced }.map(\.id)
-        return serving.contains(local) ? local : serving.min()
+        let unfenced = metadata.current.brokers.values.filter { !$0.fenced }.map(\.id)
+        return unfenced.contains(local) ? local : unfenced.min()
     }
 }
 

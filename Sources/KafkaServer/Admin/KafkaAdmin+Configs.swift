@@ -34,13 +34,13 @@ extension KafkaAdmin {
     ) async -> Kafka.IncrementalAlterConfigs.Response {
         var response = Kafka.IncrementalAlterConfigs.Response()
         for resource in request.resources where !Task.isCancelled {
-            var answer = Kafka.IncrementalAlterConfigs.Response.Resource(
+            var entry = Kafka.IncrementalAlterConfigs.Response.Resource(
                 resourceType: resource.resourceType, resourceName: resource.resourceName)
             do throws(Failure) {
                 if resource.resourceType == Self.groupType {
                     try await alterShareGroup(
                         resource, validateOnly: request.validateOnly, for: context.caller)
-                    response.resources.append(answer)
+                    response.resources.append(entry)
                     continue
                 }
                 let named = try NamedResource(resource.resourceType, resource.resourceName)
@@ -50,11 +50,11 @@ extension KafkaAdmin {
                 try await alter(
                     named, changes, validateOnly: request.validateOnly, for: context.caller)
             } catch {
-                (answer.error, answer.errorMessage) = error.kafkaAnswer
+                (entry.error, entry.errorMessage) = error.kafkaError
             }
-            response.resources.append(answer)
+            response.resources.append(entry)
         }
-        await spread.untilAllKnow()
+        await spread.waitForAllBrokers()
         return response
     }
 
@@ -63,7 +63,7 @@ extension KafkaAdmin {
     ) async -> Kafka.AlterConfigs.Response {
         var response = Kafka.AlterConfigs.Response()
         for resource in request.resources where !Task.isCancelled {
-            var answer = Kafka.AlterConfigs.Response.Resource(
+            var entry = Kafka.AlterConfigs.Response.Resource(
                 resourceType: resource.resourceType, resourceName: resource.resourceName)
             do throws(Failure) {
                 let named = try NamedResource(resource.resourceType, resource.resourceName)
@@ -71,11 +71,11 @@ extension KafkaAdmin {
                     named, replacement(of: named, by: resource.configs),
                     validateOnly: request.validateOnly, for: context.caller)
             } catch {
-                (answer.error, answer.errorMessage) = error.kafkaAnswer
+                (entry.error, entry.errorMessage) = error.kafkaError
             }
-            response.resources.append(answer)
+            response.resources.append(entry)
         }
-        await spread.untilAllKnow()
+        await spread.waitForAllBrokers()
         return response
     }
 
@@ -121,7 +121,7 @@ extension KafkaAdmin {
     ) async throws(Failure) {
         try services.cluster.authorize(.alterConfigs(topic: resource.topic), of: caller)
         let changes = changes.filter {
-            !KafkaConfig.isNeedless($0.name, $0.operation == .delete ? nil : $0.value)
+            !KafkaConfig.isIgnored($0.name, $0.operation == .delete ? nil : $0.value)
         }
         guard !changes.isEmpty else { return }
         var request = WireAlterConfigsRequest()
@@ -132,7 +132,8 @@ extension KafkaAdmin {
         // no records and can be undone.
         request.force = true
         request.validateOnly = validateOnly
-        let _: WireAlterConfigsResponse = try await ask("Admin/AlterConfigs", request, for: caller)
+        let _: WireAlterConfigsResponse = try await sendToController(
+            "Admin/AlterConfigs", request, for: caller)
     }
 
     /// Returns the changes that leave a resource with exactly these configs.
@@ -175,7 +176,7 @@ extension KafkaAdmin {
                     synonyms: request.includeSynonyms, documentation: request.includeDocumentation)
             }
         } catch {
-            (result.error, result.errorMessage) = error.kafkaAnswer
+            (result.error, result.errorMessage) = error.kafkaError
         }
         return result
     }
@@ -184,12 +185,12 @@ extension KafkaAdmin {
         var request = WireDescribeConfigsRequest()
         request.resourceType = .topic
         request.resourceName = name
-        let answer: WireDescribeConfigsResponse = try await ask(
+        let response: WireDescribeConfigsResponse = try await sendToController(
             "Admin/DescribeConfigs", request, for: caller)
         let cluster = metadata.configs[.clusterDefault]
-        return answer.entries.map { entry in
+        return response.entries.map { entry in
             let fallback: KafkaConfig.Source =
-                cluster?[entry.name] == nil ? .builtIn : .everyBroker
+                cluster?[entry.name] == nil ? .builtIn : .clusterDefault
             let definition = ConfigDefinition.named(entry.name)
             let name = definition?.nodeKey ?? entry.name
             var values = [KafkaConfig.Value(name, entry.defaultValue, fallback)]
@@ -197,7 +198,7 @@ extension KafkaAdmin {
                 values.insert(KafkaConfig.Value(entry.name, entry.value, .topic), at: 0)
             }
             return KafkaConfig(
-                name: entry.name, values: values, form: definition?.values,
+                name: entry.name, values: values, format: definition?.values,
                 documentation: entry.documentation)
         }
     }
@@ -218,7 +219,7 @@ extension KafkaAdmin {
                 values.append(KafkaConfig.Value(key.name, own, .broker))
             }
             if let all = image.configs[.clusterDefault]?[name] {
-                values.append(KafkaConfig.Value(key.name, all, .everyBroker))
+                values.append(KafkaConfig.Value(key.name, all, .clusterDefault))
             }
             let isOwn = origin != .builtIn
             values.append(
@@ -227,7 +228,7 @@ extension KafkaAdmin {
                     isOwn ? .configuration : .builtIn))
             return KafkaConfig(
                 name: key.name, values: values, isReadOnly: definition?.scope != .brokers,
-                form: key.values, documentation: key.documentation)
+                format: key.values, documentation: key.documentation)
         }
     }
 
@@ -237,8 +238,8 @@ extension KafkaAdmin {
             let definition = ConfigDefinition.named(name)
             let known = definition?.nodeKey ?? name
             return KafkaConfig(
-                name: known, values: [KafkaConfig.Value(known, value, .everyBroker)],
-                form: definition?.values, documentation: definition?.documentation ?? "")
+                name: known, values: [KafkaConfig.Value(known, value, .clusterDefault)],
+                format: definition?.values, documentation: definition?.documentation ?? "")
         }
     }
 }

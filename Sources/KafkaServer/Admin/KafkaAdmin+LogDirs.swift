@@ -46,17 +46,17 @@ extension KafkaAdmin {
                 }
             }
         }
-        var refusals: ArraySlice<Failure?>
+        var failures: ArraySlice<Failure?>
         do throws(Failure) {
-            refusals = try services.logDirs.begin(moves, bytesPerSecond: 0, for: call.caller)[...]
+            failures = try services.logDirs.start(moves, bytesPerSecond: 0, for: call.caller)[...]
         } catch {
-            refusals = ArraySlice(repeating: error, count: moves.count)
+            failures = ArraySlice(repeating: error, count: moves.count)
         }
         var response = Kafka.AlterReplicaLogDirs.Response()
         for directory in request.directories {
             for topic in directory.topics {
                 let partitions = topic.partitions.map {
-                    Result.Partition(partition: $0, error: refusals.removeFirst()?.kafkaCode)
+                    Result.Partition(partition: $0, error: failures.removeFirst()?.kafkaCode)
                 }
                 response.results.append(Result(name: topic.name, partitions: partitions))
             }

@@ -15,7 +15,7 @@ extension KafkaAdmin {
         var response = Kafka.ElectLeaders.Response()
         do throws(Failure) {
             response.topics = try await elect(request, for: context.caller)
-            await spread.untilAllKnow()
+            await spread.waitForAllBrokers()
         } catch {
             response.error = error.kafkaCode
             // Version 0 has no top-level error field.
@@ -36,9 +36,9 @@ extension KafkaAdmin {
         var response = Kafka.AlterPartitionReassignments.Response()
         do throws(Failure) {
             response.topics = try await reassign(request, for: context.caller)
-            await spread.untilAllKnow()
+            await spread.waitForAllBrokers()
         } catch {
-            (response.error, response.errorMessage) = error.kafkaAnswer
+            (response.error, response.errorMessage) = error.kafkaError
         }
         return response
     }
@@ -75,9 +75,9 @@ extension KafkaAdmin {
             wire.electionType = .unclean
             wire.logEnds = await logEnds(of: wire.topics)
         }
-        let answer: WireElectLeadersResponse = try await ask(
+        let response: WireElectLeadersResponse = try await sendToController(
             "Admin/ElectLeaders", wire, for: caller)
-        return Dictionary(grouping: answer.results, by: \.topic).sorted { $0.key < $1.key }.map {
+        return Dictionary(grouping: response.results, by: \.topic).sorted { $0.key < $1.key }.map {
             topic, results in
             Topic(
                 name: topic,
@@ -101,9 +101,9 @@ extension KafkaAdmin {
             })
         var ends: [WireElectLeadersRequest.LogEnd] = []
         for broker in metadata.brokers.values where !broker.fenced {
-            let answer: WireDescribeLogDirsResponse? = try? await spread.peers.client(for: broker)
+            let response: WireDescribeLogDirsResponse? = try? await spread.peers.client(for: broker)
                 .call(MethodPath.describeLogDirs, request, timeout: .seconds(10))
-            for replica in answer?.logDirs.flatMap(\.replicas) ?? []
+            for replica in response?.logDirs.flatMap(\.replicas) ?? []
             where !replica.isFuture
                 && partitions.contains(
                     PartitionName(topic: replica.topic, partition: replica.partition))
@@ -129,22 +129,22 @@ extension KafkaAdmin {
         var wire = WireAlterPartitionReassignmentsRequest()
         for topic in request.topics {
             for partition in topic.partitions {
-                var wish = WireAlterPartitionReassignmentsRequest.Reassignment()
-                wish.topic = topic.name
-                wish.partition = partition.partition
+                var reassignment = WireAlterPartitionReassignmentsRequest.Reassignment()
+                reassignment.topic = topic.name
+                reassignment.partition = partition.partition
                 // A null list cancels the reassignment, as an empty one does in the gRPC API.
-                wish.replicas = partition.replicas ?? []
+                reassignment.replicas = partition.replicas ?? []
                 guard partition.replicas != [] else {
                     throw Failure(
                         .invalidReplicaAssignment,
                         "\(topic.name)-\(partition.partition) needs at least one replica")
                 }
-                wire.reassignments.append(wish)
+                wire.reassignments.append(reassignment)
             }
         }
-        let answer: WireAlterPartitionReassignmentsResponse = try await ask(
+        let response: WireAlterPartitionReassignmentsResponse = try await sendToController(
             "Admin/AlterPartitionReassignments", wire, for: caller)
-        return Dictionary(grouping: answer.results, by: \.topic).sorted { $0.key < $1.key }.map {
+        return Dictionary(grouping: response.results, by: \.topic).sorted { $0.key < $1.key }.map {
             topic, results in
             Topic(
                 name: topic,

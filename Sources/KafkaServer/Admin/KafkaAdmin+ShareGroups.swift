@@ -15,7 +15,8 @@ extension KafkaAdmin {
         _ resource: Kafka.IncrementalAlterConfigs.Request.Resource, validateOnly: Bool,
         for caller: Caller
     ) async throws(Failure) {
-        try services.queues.authorize(GroupAccess(.administer, resource.resourceName), of: caller)
+        try services.shareGroups.authorize(
+            GroupAccess(.administer, resource.resourceName), of: caller)
         var request = WireConfigureQueueRequest.with { $0.group = resource.resourceName }
         for config in resource.configs {
             // Without a value, the config returns to Kafka's default.
@@ -43,9 +44,9 @@ extension KafkaAdmin {
         let result = await withCheckedContinuation {
             (done: CheckedContinuation<Result<WireQueueSettings, Failure>, Never>) in
             loop.execute { [request] in
-                services.queues.configure(
+                services.shareGroups.configure(
                     request,
-                    ServiceCall(from: caller, on: loop, mayBePassedOn: true) {
+                    ServiceCall(from: caller, on: loop, mayBeForwarded: true) {
                         done.resume(returning: $0)
                     })
             }

@@ -32,17 +32,17 @@ extension KafkaAdmin {
         var response = Kafka.DeleteTopics.Response()
         // C12: topics are their ids. Resolve the names now: while the controller is slow, the client may time out,
         // delete the topic through another broker and recreate it, and the new topic must survive.
-        if topics.contains(where: { find($0) == nil }) { await spread.untilAllKnow() }
+        if topics.contains(where: { find($0) == nil }) { await spread.waitForAllBrokers() }
         let found = topics.map { find($0) }
         for (topic, known) in zip(topics, found) where !Task.isCancelled {
-            var answer = Kafka.DeleteTopics.Response.Topic(name: topic.name, topicID: topic.topicID)
+            var entry = Kafka.DeleteTopics.Response.Topic(name: topic.name, topicID: topic.topicID)
             do throws(Failure) {
                 if let name = known?.name ?? topic.name {
                     try services.cluster.authorize(
                         .deleteTopic(name, isNamed: topic.topicID == .zero), of: caller)
                 }
                 guard let known else {
-                    if services.metadata.standing().isFenced {
+                    if services.metadata.brokerStatus().isFenced {
                         throw Failure(
                             .requestTimedOut,
                             "this broker is fenced and its metadata may be stale; retry shortly"
@@ -54,19 +54,19 @@ extension KafkaAdmin {
                     throw Failure(
                         .unknownTopicOrPartition, "there is no topic '\(topic.name ?? "")'")
                 }
-                answer.name = known.name
+                entry.name = known.name
                 var request = WireDeleteTopicRequest()
                 request.name = known.name
                 request.topicID = known.id.description
-                let deleted: WireDeleteTopicResponse = try await ask(
+                let deleted: WireDeleteTopicResponse = try await sendToController(
                     "Admin/DeleteTopic", request, for: caller)
-                answer.topicID = TopicID(deleted.topicID) ?? topic.topicID
+                entry.topicID = TopicID(deleted.topicID) ?? topic.topicID
             } catch {
-                (answer.error, answer.errorMessage) = error.kafkaAnswer
+                (entry.error, entry.errorMessage) = error.kafkaError
             }
-            response.topics.append(answer)
+            response.topics.append(entry)
         }
-        await spread.untilAllKnow()
+        await spread.waitForAllBrokers()
         return response
     }
 
@@ -88,11 +88,11 @@ extension KafkaAdmin {
             else { return sum }
             return sum + max(0, Int(topic.partitionCount) - known.partitions.count)
         }
-        let refusal = Failure(partitionsInRequest: added)
+        let limitError = Failure(partitionsInRequest: added)
         for topic in request.topics where !Task.isCancelled {
-            var answer = Kafka.CreatePartitions.Response.Result(name: topic.name)
+            var entry = Kafka.CreatePartitions.Response.Result(name: topic.name)
             do throws(Failure) {
-                if let refusal { throw refusal }
+                if let limitError { throw limitError }
                 var growth = WireCreatePartitionsRequest()
                 growth.name = topic.name
                 growth.partitions = topic.partitionCount
@@ -102,7 +102,7 @@ extension KafkaAdmin {
                     wire.replicas = assignment.brokerIDs
                     return wire
                 }
-                let grown: WireCreatePartitionsResponse = try await ask(
+                let grown: WireCreatePartitionsResponse = try await sendToController(
                     "Admin/CreatePartitions", growth, for: caller)
                 // Kafka clients expect an error if the partition count does not increase.
                 guard grown.created > 0 else {
@@ -111,11 +111,11 @@ extension KafkaAdmin {
                         "topic '\(topic.name)' has \(grown.partitions) partitions already")
                 }
             } catch {
-                (answer.error, answer.errorMessage) = error.kafkaAnswer
+                (entry.error, entry.errorMessage) = error.kafkaError
             }
-            response.results.append(answer)
+            response.results.append(entry)
         }
-        await spread.untilAllKnow()
+        await spread.waitForAllBrokers()
         return response
     }
 
@@ -144,17 +144,17 @@ extension KafkaAdmin {
                 var outcomes = ((try? result.get()) ?? []).makeIterator()
                 var response = Response()
                 for name in partitions {
-                    var answer = Response.Topic.Partition(
+                    var entry = Response.Topic.Partition(
                         partition: name.partition, lowWatermark: -1)
                     switch outcomes.next() {
-                    case .success(let start)?: answer.lowWatermark = start.rawValue
-                    case .failure(let failure)?: answer.error = failure.kafkaCode
-                    case nil: answer.error = .requestTimedOut
+                    case .success(let start)?: entry.lowWatermark = start.rawValue
+                    case .failure(let failure)?: entry.error = failure.kafkaCode
+                    case nil: entry.error = .requestTimedOut
                     }
                     if response.topics.last?.name != name.topic {
                         response.topics.append(Response.Topic(name: name.topic))
                     }
-                    response.topics[response.topics.count - 1].partitions.append(answer)
+                    response.topics[response.topics.count - 1].partitions.append(entry)
                 }
                 call.respond(response)
             })
@@ -162,7 +162,7 @@ extension KafkaAdmin {
 }
 
 extension Kafka.DescribeTopicPartitions.Response {
-    private static let maxPage = 2_000
+    private static let maxPartitionsPerPage = 2_000
 
     /// Creates one page of topics in name order, with the cursor of the next page.
     ///
@@ -176,7 +176,7 @@ extension Kafka.DescribeTopicPartitions.Response {
             request.topics.isEmpty
             ? Set(image.topicIDs.keys) : Set(request.topics.map(\.name))
         let start = request.cursor
-        var room = min(max(1, Int(request.responsePartitionLimit)), Self.maxPage)
+        var remaining = min(max(1, Int(request.responsePartitionLimit)), Self.maxPartitionsPerPage)
         for name in wanted.sorted() where name >= start?.name ?? "" {
             let allowed = operations(name)
             guard allowed & 1 << Int32(AccessOperation.describe.rawValue) != 0 else {
@@ -191,11 +191,11 @@ extension Kafka.DescribeTopicPartitions.Response {
             }
             let first = name == start?.name ? max(0, Int(start?.partition ?? 0)) : 0
             let rest = min(first, topic.partitions.count)..<topic.partitions.count
-            let page = rest.prefix(room)
+            let page = rest.prefix(remaining)
             if !page.isEmpty || rest.isEmpty {
                 topics.append(Topic(topic, page, in: image, operations: allowed))
             }
-            room -= page.count
+            remaining -= page.count
             if page.count < rest.count {
                 nextCursor = Cursor(name: name, partition: Int32(page.upperBound))
                 return

@@ -1,11 +1,8 @@
 import BrokerServices
 import Configuration
 import Essentials
-import KafkaWire
 import Metadata
-import NIOCore
 import NodeCore
-import RPC
 import SwiftProtobuf
 
 /// Handles Kafka's admin APIs, on any broker.
@@ -13,27 +10,27 @@ import SwiftProtobuf
 /// Requests go to the active controller or to the same services as those of the gRPC API, so the same rules apply.
 struct KafkaAdmin: Sendable {
     let services: Services
-    let spread: MetadataSpread
+    let spread: MetadataPropagation
     let configuration: NodeConfiguration
 
     /// The timeout of requests to the active controller.
-    private static let patience = Duration.seconds(20)
+    private static let controllerTimeout = Duration.seconds(20)
 
     var metadata: MetadataImage { services.metadata.metadata.current }
 
     /// Authorizes a request as the gRPC API does (X6), and sends it to the active controller.
     ///
     /// - Parameter method: `Service/Method` of `millrace.v1`.
-    func ask<Answer: Message & Sendable>(
+    func sendToController<Response: Message & Sendable>(
         _ method: String, _ request: some AdminRequest, for caller: Caller,
-        returning: Answer.Type = Answer.self
-    ) async throws(Failure) -> Answer {
+        returning: Response.Type = Response.self
+    ) async throws(Failure) -> Response {
         try await services.cluster.send(
-            request, to: "/millrace.v1." + method, timeout: Self.patience, for: caller)
+            request, to: "/millrace.v1." + method, timeout: Self.controllerTimeout, for: caller)
     }
 }
 
 extension Failure {
     /// The error code and message for a Kafka response.
-    var kafkaAnswer: (ErrorCode?, String?) { (kafkaCode, message) }
+    var kafkaError: (ErrorCode?, String?) { (kafkaCode, message) }
 }

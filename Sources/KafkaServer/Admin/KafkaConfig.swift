@@ -7,7 +7,7 @@ struct KafkaConfig {
     enum Source: Int8 {
         case topic = 1
         case broker = 2
-        case everyBroker = 3
+        case clusterDefault = 3
         case configuration = 4
         case builtIn = 5
     }
@@ -28,7 +28,7 @@ struct KafkaConfig {
     /// The effective value, followed by the values that it overrides, in order of precedence.
     var values: [Value]
     var isReadOnly = false
-    var form: ValueForm?
+    var format: ValueFormat?
     var documentation: String
 
     func wire(
@@ -49,8 +49,8 @@ struct KafkaConfig {
 
     /// Kafka's `ConfigType` code.
     private var type: Int8 {
-        guard let form else { return 0 }
-        return switch form {
+        guard let format else { return 0 }
+        return switch format {
         case .flag: 1
         case .oneOf, .text: 2
         case .integer(let range, _): range.upperBound <= Int32.max ? 3 : 5
@@ -64,7 +64,7 @@ extension KafkaConfig {
     /// Returns whether an unsupported Kafka config, which tools routinely set, can be ignored without harm to clients.
     ///
     /// - Parameter value: `nil` if the config is to be removed.
-    static func isNeedless(_ name: String, _ value: String?) -> Bool {
+    static func isIgnored(_ name: String, _ value: String?) -> Bool {
         switch name {
         // Millrace applies the replication throttle to all replicas that are being added.
         case "leader.replication.throttled.replicas", "follower.replication.throttled.replicas":

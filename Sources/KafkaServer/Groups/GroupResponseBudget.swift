@@ -11,7 +11,7 @@ final class GroupResponseBudget: Sendable {
 
     private let account: MemoryAccount
     // A lock, because coordinators live on all event loops.
-    private let state = Mutex<(bytes: Int, shares: [MemoryBudget.Share])>((0, []))
+    private let state = Mutex<(bytes: Int, shares: [MemoryBudget.Reservation])>((0, []))
 
     init(_ account: MemoryAccount) { self.account = account }
 

@@ -49,14 +49,14 @@ extension KafkaGroups {
         typealias Response = Kafka.LeaveGroup.Response
         // X4: the name is looked up for each member, so bound its length. An overlong name stays invalid.
         let group = request.groupID.shortened
-        let isOne = call.version < 3
-        let alone = Kafka.LeaveGroup.Request.Member(memberID: request.memberID)
-        let members = isOne ? [alone] : request.members
-        let parts: ServiceCall<[Result<GroupAnswer, Failure>]> = call.forService { result in
+        let isSingle = call.version < 3
+        let singleMember = Kafka.LeaveGroup.Request.Member(memberID: request.memberID)
+        let members = isSingle ? [singleMember] : request.members
+        let parts: ServiceCall<[Result<GroupResponse, Failure>]> = call.forService { result in
             let errors = ((try? result.get()) ?? []).map(\.groupError)
             // Coordinator and authorization errors apply to the whole request, not to single members.
             let error = errors.compactMap(\.self).first {
-                isOne || $0.isAboutCoordinator || $0 == .groupAuthorizationFailed
+                isSingle || $0.isCoordinatorError || $0 == .groupAuthorizationFailed
             }
             call.respond(
                 Response(
@@ -79,7 +79,7 @@ extension KafkaGroups {
     }
 }
 
-extension Result<GroupAnswer, Failure> {
+extension Result<GroupResponse, Failure> {
     var groupError: ErrorCode? {
         if case .failure(let failure) = self { failure.groupCode } else { nil }
     }
@@ -109,7 +109,7 @@ extension ClassicJoin {
 
 extension Kafka.JoinGroup.Response {
     /// - Parameter member: the member id in the request.
-    fileprivate init(_ result: Result<GroupAnswer, Failure>, member: String, version: Int16) {
+    fileprivate init(_ result: Result<GroupResponse, Failure>, member: String, version: Int16) {
         switch result {
         case .success(.classicJoined(let joined)):
             // Earlier versions have no `skipAssignment`, so the leader is treated as an ordinary member.
@@ -137,7 +137,7 @@ extension Kafka.JoinGroup.Response {
 }
 
 extension Kafka.SyncGroup.Response {
-    fileprivate init(_ result: Result<GroupAnswer, Failure>) {
+    fileprivate init(_ result: Result<GroupResponse, Failure>) {
         switch result {
         case .success(.classicSynced(let synced)):
             self.init(

@@ -35,7 +35,7 @@ extension KafkaGroups {
         perform(call, in: request.groupID, as: .consume) {
             .commit(commit, $0)
         } completion: { result in
-            var refusals = PartitionRefusals(result)
+            var errors = PartitionErrors(result)
             call.respond(
                 Response(
                     topics: zip(request.topics, known).map { topic, id in
@@ -44,7 +44,7 @@ extension KafkaGroups {
                             partitions: topic.partitions.map { partition in
                                 Response.Topic.Partition(
                                     partition: partition.partition,
-                                    error: refusals.next(of: id))
+                                    error: errors.next(of: id))
                             })
                     }))
         }
@@ -68,15 +68,15 @@ extension KafkaGroups {
                     leaderEpoch: LeaderEpoch(known: $0.leaderEpoch), metadata: $0.metadata ?? "")
             }
         }
-        let answered: ServiceCall<GroupAnswer> = call.forService { result in
-            var refusals = PartitionRefusals(result)
+        let serviceCall: ServiceCall<GroupResponse> = call.forService { result in
+            var errors = PartitionErrors(result)
             let topics = zip(request.topics, known).map { topic, id in
                 Response.Topic(
                     name: topic.name,
                     partitions: topic.partitions.map { partition in
                         // Producers know only the errors of the classic protocol, and abort for this one.
                         let error: ErrorCode? =
-                            switch refusals.next(of: id) {
+                            switch errors.next(of: id) {
                             case .staleMemberEpoch, .rebalanceInProgress: .illegalGeneration
                             case .producerFenced: .invalidProducerEpoch
                             case let error: error
@@ -92,7 +92,7 @@ extension KafkaGroups {
                 group: request.groupID, member: request.generationID < 0 ? "" : request.memberID,
                 instance: request.groupInstanceID, epoch: request.generationID, entries: entries),
             by: ProducerEpoch(id: request.producerID, epoch: request.producerEpoch),
-            of: request.transactionalID, adds: call.version >= 5, answered)
+            of: request.transactionalID, adds: call.version >= 5, serviceCall)
     }
 
     // MARK: Delete
@@ -117,7 +117,7 @@ extension KafkaGroups {
             .deleteOffsets(group: request.groupID, partitions, $0)
         } completion: { result in
             if let error = result.groupError { return call.respond(Response(error: error)) }
-            var refusals = PartitionRefusals(result)
+            var errors = PartitionErrors(result)
             call.respond(
                 Response(
                     topics: zip(request.topics, known).map { topic, id in
@@ -126,7 +126,7 @@ extension KafkaGroups {
                             partitions: topic.partitions.map { partition in
                                 Response.Topic.Partition(
                                     partition: partition.partition,
-                                    error: refusals.next(of: id))
+                                    error: errors.next(of: id))
                             })
                     }))
         }
@@ -139,32 +139,32 @@ extension KafkaGroups {
         _ request: Kafka.OffsetFetch.Request, for call: KafkaCall<Kafka.OffsetFetch>
     ) {
         typealias Response = Kafka.OffsetFetch.Response
-        let isOne = call.version < 8
+        let isSingle = call.version < 8
         let wanted =
-            isOne
+            isSingle
             ? [Kafka.OffsetFetch.Request.Group(earlier: request)]
             : request.groups.withoutRepetition { $0.groupID }
         let image = metadata
         let budget = GroupResponseBudget(call.exchange.memory)
         let parts: ServiceCall<[Result<GroupPositions, Failure>]> = call.forService { result in
             budget.release()
-            let answers = zip(wanted, (try? result.get()) ?? []).map {
+            let results = zip(wanted, (try? result.get()) ?? []).map {
                 Response.Group(to: $0, $1, visibility: groups.visibility(for: call.caller)) {
                     groups.topic($0, in: image, for: .describe, of: call.caller)
                 }
             }
-            guard isOne else { return call.respond(Response(groups: answers)) }
+            guard isSingle else { return call.respond(Response(groups: results)) }
             call.respond(
                 Response(
-                    topics: answers.flatMap(\.topics).map { Response.Topic(earlier: $0) },
-                    error: answers.first?.error))
+                    topics: results.flatMap(\.topics).map { Response.Topic(earlier: $0) },
+                    error: results.first?.error))
         }
         groups.serveAllHere(.describe, wanted.map(\.groupID), parts) { index, partition, part in
             let group = wanted[index]
             partition.read(part) { coordinator throws(Failure) in
                 // Only KIP-848 members send a member id and epoch.
                 if let member = group.memberID, group.memberEpoch >= 0 {
-                    try coordinator.checkReader(
+                    try coordinator.checkOffsetFetch(
                         of: group.groupID, member: member, epoch: group.memberEpoch)
                 }
                 let committed = coordinator.offsets(of: group.groupID)
@@ -188,13 +188,13 @@ private struct GroupPositions: Sendable {
 }
 
 /// Iterates over the errors of a request's partitions, in request order.
-private struct PartitionRefusals {
+private struct PartitionErrors {
     private let all: ErrorCode?
     private var rest: ArraySlice<Failure?> = []
 
-    init(_ result: Result<GroupAnswer, Failure>) {
+    init(_ result: Result<GroupResponse, Failure>) {
         all = result.groupError
-        if case .success(.committed(let refusals)) = result { rest = refusals[...] }
+        if case .success(.committed(let errors)) = result { rest = errors[...] }
     }
 
     /// - Parameter topic: a failure if the topic's partitions were not sent to the coordinator.
@@ -239,7 +239,7 @@ extension Kafka.OffsetFetch.Response.Group {
                 Topic(
                     name: topic.name, topicID: topic.topicID,
                     partitions: topic.partitions.map {
-                        Topic.Partition(unread: $0, error: failure.groupCode)
+                        Topic.Partition(uncommitted: $0, error: failure.groupCode)
                     })
             }
         case .success(let positions):
@@ -257,13 +257,14 @@ extension Kafka.OffsetFetch.Response.Group {
                         partitions: all.map {
                             unstable.contains($0.partition)
                                 ? Topic.Partition(
-                                    unread: $0.partition.partition, error: .unstableOffsetCommit)
+                                    uncommitted: $0.partition.partition,
+                                    error: .unstableOffsetCommit)
                                 : Topic.Partition($0)
                         })
                 }
                 return
             }
-            var told: Set<TopicPartition> = []
+            var reported: Set<TopicPartition> = []
             self.topics = topics.map { topic in
                 let found = lookUp(TopicReference(name: topic.name, id: topic.topicID))
                 let id = try? found.get()
@@ -276,13 +277,14 @@ extension Kafka.OffsetFetch.Response.Group {
                     name: topic.name, topicID: topic.topicID,
                     partitions: topic.partitions.compactMap { number -> Topic.Partition? in
                         if let id, unstable.contains(TopicPartition(topic: id, partition: number)) {
-                            return Topic.Partition(unread: number, error: .unstableOffsetCommit)
+                            return Topic.Partition(
+                                uncommitted: number, error: .unstableOffsetCommit)
                         }
                         guard let id,
                             let offset = known[TopicPartition(topic: id, partition: number)]
-                        else { return Topic.Partition(unread: number, error: error) }
+                        else { return Topic.Partition(uncommitted: number, error: error) }
                         // X4: a repeated partition gets one result, because its metadata may be long.
-                        guard told.insert(offset.partition).inserted else { return nil }
+                        guard reported.insert(offset.partition).inserted else { return nil }
                         return Topic.Partition(offset)
                     })
             }
@@ -298,7 +300,7 @@ extension Kafka.OffsetFetch.Response.Group.Topic.Partition {
     }
 
     /// A partition without a committed offset.
-    fileprivate init(unread partition: Int32, error: ErrorCode?) {
+    fileprivate init(uncommitted partition: Int32, error: ErrorCode?) {
         self.init(
             partition: partition, offset: -1, leaderEpoch: -1, metadata: "", error: error)
     }

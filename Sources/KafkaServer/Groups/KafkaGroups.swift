@@ -4,7 +4,6 @@ import Essentials
 import Groups
 import KafkaWire
 import Metadata
-import NIOCore
 import NodeCore
 
 /// Handles Kafka's consumer group APIs.
@@ -20,8 +19,8 @@ struct KafkaGroups: Sendable {
     /// Submits `input` to the group's coordinator, if that is this broker.
     func perform<API: KafkaAPI>(
         _ call: KafkaCall<API>, in group: String, as operation: GroupOperation,
-        _ input: @escaping @Sendable (CallNumber) -> GroupInput,
-        completion: @escaping (Result<GroupAnswer, Failure>) -> Void
+        _ input: @escaping @Sendable (PendingRequestID) -> GroupInput,
+        completion: @escaping (Result<GroupResponse, Failure>) -> Void
     ) {
         groups.serveHere(operation, group, call.forService(completion: completion)) {
             partition, call in
@@ -65,7 +64,7 @@ extension Failure {
 
 extension ErrorCode {
     /// Whether the error concerns the coordinator rather than the request.
-    var isAboutCoordinator: Bool {
+    var isCoordinatorError: Bool {
         switch self {
         case .coordinatorLoadInProgress, .coordinatorNotAvailable, .notCoordinator: true
         default: false
@@ -94,14 +93,14 @@ extension MemberHeartbeat {
 }
 
 extension Kafka.ConsumerGroupHeartbeat.Response {
-    fileprivate init(_ result: Result<GroupAnswer, Failure>) {
+    fileprivate init(_ result: Result<GroupResponse, Failure>) {
         switch result {
-        case .success(.heartbeat(let answer)):
+        case .success(.heartbeat(let heartbeat)):
             self.init(
-                memberID: answer.member, memberEpoch: answer.epoch,
+                memberID: heartbeat.member, memberEpoch: heartbeat.epoch,
                 heartbeatIntervalMilliseconds: Int32(
-                    clamping: answer.heartbeatInterval.milliseconds),
-                assignment: answer.assignment.map { partitions in
+                    clamping: heartbeat.heartbeatInterval.milliseconds),
+                assignment: heartbeat.assignment.map { partitions in
                     Assignment(
                         topics: partitions.byTopic.map {
                             Assignment.Topic(topicID: $0.topic, partitions: $0.partitions)

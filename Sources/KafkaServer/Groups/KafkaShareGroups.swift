@@ -20,7 +20,7 @@ struct KafkaShareGroups: Sendable {
         var topics: [String] = []
         var epoch: Int32 = 0
         /// The partition count of each topic in the last assignment.
-        var told: [TopicID: Int]?
+        var assigned: [TopicID: Int]?
     }
 
     private struct Session: Sendable {
@@ -38,7 +38,7 @@ struct KafkaShareGroups: Sendable {
 
     let service: ShareGroupService
     private let members = KafkaShareMembers<Member> { member in
-        member.topics.reduce(48 * (member.told?.count ?? 0)) { $0 + $1.footprint }
+        member.topics.reduce(48 * (member.assigned?.count ?? 0)) { $0 + $1.footprint }
     }
     private let sessions = KafkaShareMembers<Session> { 32 * $0.partitions.capacity }
 
@@ -104,8 +104,8 @@ struct KafkaShareGroups: Sendable {
                     ($0.id, $0.partitions.count)
                 }
             ) { first, _ in first }
-            if counts != member.told {
-                (member.told, member.epoch) = (counts, max(1, member.epoch &+ 1))
+            if counts != member.assigned {
+                (member.assigned, member.epoch) = (counts, max(1, member.epoch &+ 1))
             }
             // Resend the assignment until the member confirms its epoch.
             if member.epoch != request.memberEpoch {
@@ -153,63 +153,65 @@ struct KafkaShareGroups: Sendable {
     /// Sends acknowledgements to the coordinator, and calls `next` with the failures by partition.
     private func acknowledge(
         _ all: [Acknowledgement], _ group: String, _ member: String,
-        leaving left: Set<TopicPartition>,
+        leaving released: Set<TopicPartition>,
         for call: ServiceCall<some Sendable>,
         then next: @escaping ([TopicPartition: Failure]) -> Void
     ) {
         let image = service.image
         var request = WireAcknowledgeRequest.with { ($0.group, $0.worker) = (group, member) }
-        request.left = left.sorted().compactMap { id in
+        request.releasePartitions = released.sorted().compactMap { id in
             image.topics[id.topic].map { topic in
                 .with { ($0.topic, $0.partition) = (topic.name, id.partition) }
             }
         }
         var partitions: [TopicPartition] = []
-        var refusals: [TopicPartition: Failure] = [:]
-        let verdicts: [Int8: WireVerdict] = [1: .accept, 2: .release, 3: .reject, 4: .renew]
-        for said in all {
+        var failures: [TopicPartition: Failure] = [:]
+        let wireTypes: [Int8: WireAcknowledgeType] = [
+            1: .accept, 2: .release, 3: .reject, 4: .renew,
+        ]
+        for entry in all {
             let topic: String
-            switch service.topic(said.partition.topic, in: image, for: call.caller) {
+            switch service.topic(entry.partition.topic, in: image, for: call.caller) {
             case .success(let found): topic = found.name
             case .failure(let error):
-                refusals[said.partition] = error
+                failures[entry.partition] = error
                 continue
             }
-            guard said.first >= 0, said.last >= said.first, said.last - said.first < Int32.max,
-                said.types.count == 1 || Int64(said.types.count) == said.last - said.first + 1,
-                said.types.allSatisfy({ (0...4).contains($0) }),
-                partitions.count + said.types.count <= ShareGroupService.maxCount
+            guard entry.first >= 0, entry.last >= entry.first, entry.last - entry.first < Int32.max,
+                entry.types.count == 1 || Int64(entry.types.count) == entry.last - entry.first + 1,
+                entry.types.allSatisfy({ (0...4).contains($0) }),
+                partitions.count + entry.types.count <= ShareGroupService.maxCount
             else {
-                refusals[said.partition] = Failure(
+                failures[entry.partition] = Failure(
                     .invalidRequest, "invalid offset range, types or number of acknowledgements")
                 continue
             }
             // Type 0 marks a gap, where no record was acquired.
-            for (index, type) in said.types.enumerated() where type != 0 {
-                partitions.append(said.partition)
-                request.verdicts.append(
+            for (index, type) in entry.types.enumerated() where type != 0 {
+                partitions.append(entry.partition)
+                request.acknowledgements.append(
                     .with {
-                        ($0.topic, $0.partition) = (topic, said.partition.partition)
-                        $0.offset = said.first + Int64(index)
-                        $0.count = said.types.count == 1 ? Int32(said.last - said.first + 1) : 1
-                        $0.verdict = verdicts[type] ?? .unspecified
+                        ($0.topic, $0.partition) = (topic, entry.partition.partition)
+                        $0.offset = entry.first + Int64(index)
+                        $0.count = entry.types.count == 1 ? Int32(entry.last - entry.first + 1) : 1
+                        $0.type = wireTypes[type] ?? .unspecified
                     })
             }
         }
-        guard !partitions.isEmpty || !left.isEmpty else { return next(refusals) }
+        guard !partitions.isEmpty || !released.isEmpty else { return next(failures) }
         service.acknowledge(
             request,
-            call.part(mayBePassedOn: true) { result in
+            call.part(mayBeForwarded: true) { result in
                 switch result {
                 case .failure(let error):
-                    for partition in partitions { refusals[partition] = error.forWorker }
-                case .success(let answer):
-                    for refused in answer.refused {
-                        guard let partition = partitions[checked: refused.index] else { continue }
-                        refusals[partition] = Failure(.invalidRecordState, refused.message)
+                    for partition in partitions { failures[partition] = error.forShareConsumer }
+                case .success(let response):
+                    for rejected in response.errors {
+                        guard let partition = partitions[checked: rejected.index] else { continue }
+                        failures[partition] = Failure(.invalidRecordState, rejected.message)
                     }
                 }
-                next(refusals)
+                next(failures)
             })
     }
 
@@ -217,7 +219,7 @@ struct KafkaShareGroups: Sendable {
         _ request: Kafka.ShareAcknowledge.Request, for call: KafkaCall<Kafka.ShareAcknowledge>
     ) {
         typealias Response = Kafka.ShareAcknowledge.Response
-        let answered: ServiceCall<Response> = call.forService { result in
+        let serviceCall: ServiceCall<Response> = call.forService { result in
             switch result {
             case .success(let response): call.respond(response)
             case .failure(let error):
@@ -239,32 +241,33 @@ struct KafkaShareGroups: Sendable {
                 }
             }
             acknowledge(
-                all, group, member, leaving: request.sessionEpoch == -1 ? wanted : [], for: answered
-            ) { refusals in
+                all, group, member, leaving: request.sessionEpoch == -1 ? wanted : [],
+                for: serviceCall
+            ) { failures in
                 let topics = request.topics.map { topic in
                     Response.Topic(
                         topicID: topic.topicID,
                         partitions: topic.partitions.map {
-                            let refusal = refusals[
+                            let failure = failures[
                                 TopicPartition(topic: topic.topicID, partition: $0.partition)]
                             return .init(
-                                partition: $0.partition, error: refusal?.kafkaCode,
-                                errorMessage: refusal?.message)
+                                partition: $0.partition, error: failure?.kafkaCode,
+                                errorMessage: failure?.message)
                         })
                 }
-                answered.succeed(Response(topics: topics))
+                serviceCall.succeed(Response(topics: topics))
             }
         } catch {
-            answered.fail(error)
+            serviceCall.fail(error)
         }
     }
 
     // MARK: Fetching
 
     func shareFetch(_ request: Kafka.ShareFetch.Request, for call: KafkaCall<Kafka.ShareFetch>) {
-        let answered: ServiceCall<ShareAnswer> = call.forWaitingService { result in
+        let serviceCall: ServiceCall<ShareFetchResponseBuilder> = call.forWaitingService { result in
             switch result {
-            case .success(let answer): call.respond(answer.response)
+            case .success(let builder): call.respond(builder.response)
             case .failure(let error):
                 call.respond(.init(error: error.kafkaCode, errorMessage: error.message))
             }
@@ -289,70 +292,73 @@ struct KafkaShareGroups: Sendable {
                     topic.partitions.map { TopicPartition(topic: topic.topicID, partition: $0) }
                 }, now: call.eventLoop.now)
             acknowledge(
-                all, group, member, leaving: request.sessionEpoch == -1 ? wanted : [], for: answered
-            ) { refusals in
-                var answer = ShareAnswer()
+                all, group, member, leaving: request.sessionEpoch == -1 ? wanted : [],
+                for: serviceCall
+            ) { failures in
+                var builder = ShareFetchResponseBuilder()
                 for id in named {
-                    (answer[id].acknowledgeError, answer[id].acknowledgeErrorMessage) =
-                        refusals[id]?.kafkaAnswer ?? (nil, nil)
+                    (builder[id].acknowledgeError, builder[id].acknowledgeErrorMessage) =
+                        failures[id]?.kafkaError ?? (nil, nil)
                 }
                 guard request.sessionEpoch >= 0, !request.isRenewal, request.maxRecords > 0 else {
-                    return answered.succeed(answer)
+                    return serviceCall.succeed(builder)
                 }
                 var acquire = WireAcquireRequest.with { ($0.group, $0.worker) = (group, member) }
                 acquire.maxRecords = request.maxRecords
                 acquire.maxWaitMs = request.maxWaitMilliseconds
                 // Kafka's default; the group's settings override it.
                 acquire.start = .latest
-                self.acquire(acquire, from: wanted, into: answer, answered)
+                self.acquire(acquire, from: wanted, into: builder, serviceCall)
             }
         } catch {
-            answered.fail(error)
+            serviceCall.fail(error)
         }
     }
 
     private func acquire(
-        _ request: WireAcquireRequest, from wanted: Set<TopicPartition>, into begun: ShareAnswer,
-        _ call: ServiceCall<ShareAnswer>
+        _ request: WireAcquireRequest, from wanted: Set<TopicPartition>,
+        into initial: ShareFetchResponseBuilder,
+        _ call: ServiceCall<ShareFetchResponseBuilder>
     ) {
         let image = service.image
-        var (request, answer, asked) = (request, begun, [TopicPartition]())
+        var (request, builder, requested) = (request, initial, [TopicPartition]())
         for id in wanted.sorted() {
             let topic: TopicImage
             switch service.topic(id.topic, in: image, for: call.caller) {
             case .success(let found): topic = found
             case .failure(let error):
-                (answer[id].error, answer[id].errorMessage) = error.kafkaAnswer
+                (builder[id].error, builder[id].errorMessage) = error.kafkaError
                 continue
             }
             guard image.partition(id) != nil else {
-                answer[id].error = .unknownTopicID
+                builder[id].error = .unknownTopicID
                 continue
             }
-            asked.append(id)
+            requested.append(id)
             request.partitions.append(
                 .with { ($0.topic, $0.partition) = (topic.name, id.partition) })
         }
-        guard !asked.isEmpty else { return call.succeed(answer) }
+        guard !requested.isEmpty else { return call.succeed(builder) }
         service.acquire(
             request,
-            call.part(mayBePassedOn: true) { result in
+            call.part(mayBeForwarded: true) { result in
                 switch result {
                 case .success(let acquired):
-                    answer.add(acquired, in: image)
+                    builder.add(acquired, in: image)
                 case .failure(let error):
-                    for id in asked {
-                        (answer[id].error, answer[id].errorMessage) = error.forWorker.kafkaAnswer
+                    for id in requested {
+                        (builder[id].error, builder[id].errorMessage) =
+                            error.forShareConsumer.kafkaError
                     }
                 }
-                call.succeed(answer)
+                call.succeed(builder)
             })
     }
 }
 
 extension Failure {
     /// Maps transient coordinator errors to one that share consumers retry, since they only know the leader.
-    fileprivate var forWorker: Failure {
+    fileprivate var forShareConsumer: Failure {
         isRetriable || code == nil ? Failure(.notLeaderOrFollower, message) : self
     }
 }

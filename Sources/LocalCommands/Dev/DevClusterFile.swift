@@ -4,7 +4,7 @@ import Essentials
 import Glibc
 
 /// Writes `DIR/cluster.json`, which lists the processes of a dev cluster for scripts.
-enum ClusterFile {
+enum DevClusterFile {
     /// - Parameter pids: The pid of each running node, by node ID.
     static func write(_ plan: DevPlan, pids: [Int32: pid_t]) throws(CommandFailure) {
         let processes = plan.nodes.map { node in
@@ -26,7 +26,7 @@ enum ClusterFile {
     }
 
     /// Waits for the orphaned nodes of a killed `millrace dev`, which exit shortly after their parent.
-    static func awaitLeftovers(of plan: DevPlan) {
+    static func awaitOrphans(of plan: DevPlan) {
         let pids = (try? BenchCluster.read(plan.clusterFile))?.processes.compactMap(\.pid) ?? []
         // The pid may have been reused, so also check that the process has a node's config file as an argument.
         let files = Set(plan.nodes.map { $0.configurationPath[...] })

@@ -63,7 +63,7 @@ package struct DevCommand: AsyncParsableCommand {
         guard (1...99).contains(logDirs) else {
             throw ValidationError("--log-dirs must be between 1 and 99.")
         }
-        let last = 65_535 - DevPlan.controllerPortDistance - max(controllers, brokers)
+        let last = 65_535 - DevPlan.controllerPortOffset - max(controllers, brokers)
         guard (1...last).contains(port) else {
             throw ValidationError(
                 "--port must be between 1 and \(last), to leave space for the controller ports.")
@@ -73,7 +73,7 @@ package struct DevCommand: AsyncParsableCommand {
 
     func run() async throws {
         let events = DevSupervisor.Events()
-        StopRequests.listen(parentPipe: parentPipe) { signal in
+        ShutdownSignals.install(parentPipe: parentPipe) { signal in
             StandardOutput.announce("Ignoring \(signal)")
         } onStop: {
             events.yield(.stop(reason: $0))
@@ -85,7 +85,7 @@ package struct DevCommand: AsyncParsableCommand {
             settings: settings)
         // The lock is held until the process exits.
         _ = try lock(plan.directory)
-        ClusterFile.awaitLeftovers(of: plan)
+        DevClusterFile.awaitOrphans(of: plan)
         try plan.checkPorts()
         let resumed = try plan.prepare()
         // Report unusable credential files once here, instead of in every node's log.

@@ -34,7 +34,7 @@ struct DevPlan {
     /// Controller IDs start here; broker IDs start at 1.
     static let firstControllerID: Int32 = 1_001
     /// The offset of the controller ports from the broker ports.
-    static let controllerPortDistance = 10_000
+    static let controllerPortOffset = 10_000
 
     let directory: String
     let controllers: [Node]
@@ -53,7 +53,7 @@ struct DevPlan {
         self.controllers = (0..<controllers).map { index in
             let id = Self.firstControllerID + Int32(index)
             return Node(
-                role: .controller, id: id, port: port + Self.controllerPortDistance + index,
+                role: .controller, id: id, port: port + Self.controllerPortOffset + index,
                 rack: nil, directory: "\(directory)/controller-\(id)")
         }
         self.brokers = (0..<brokers).map { index in
@@ -79,7 +79,7 @@ struct DevPlan {
     /// Throws if another process is listening on one of the nodes' ports.
     func checkPorts() throws(CommandFailure) {
         for node in nodes
-        where PortProbe.isTaken(Endpoint(host: Self.host, port: node.port)) {
+        where PortProbe.isInUse(Endpoint(host: Self.host, port: node.port)) {
             throw CommandFailure(
                 "port \(node.port) for \(node.name) is already in use; "
                     + "stop the process that uses it, or choose other ports with --port")
@@ -128,8 +128,8 @@ struct DevPlan {
             })
         let first =
             isNew
-            ? FirstMetadata(voters: voters, level: MetadataFeatures.supported.upperBound)
-            : FirstMetadata()
+            ? BootstrapMetadata(voters: voters, level: MetadataFeatures.supported.upperBound)
+            : BootstrapMetadata()
         for node in nodes {
             let isFormatted = try MetaProperties.read(from: node.dataDirectory) != nil
             if node.role == .controller, isNew || !isFormatted {
@@ -187,8 +187,8 @@ struct DevPlan {
         ]
         if let rack = node.rack { lines.append("broker.rack=\(rack)") }
         // A shared advertised address would send every client to the same node.
-        let chosen = Set(lines.map { $0.prefix { $0 != "=" } } + ["advertised.listeners"])
-        for setting in settings where chosen.contains(setting.prefix { $0 != "=" }) {
+        let managedKeys = Set(lines.map { $0.prefix { $0 != "=" } } + ["advertised.listeners"])
+        for setting in settings where managedKeys.contains(setting.prefix { $0 != "=" }) {
             throw CommandFailure(
                 "--set \(setting): `millrace dev` sets \(setting.prefix { $0 != "=" }) for each node; "
                     + "remove this option")

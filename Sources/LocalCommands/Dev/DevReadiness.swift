@@ -11,11 +11,11 @@ struct DevReadiness {
     let events: DevSupervisor.Events
 
     /// The cluster's readiness, according to one controller.
-    private enum Answer {
+    private enum Status {
         /// A description of what the cluster is still waiting for.
-        case lacks(String)
+        case waitingFor(String)
         /// The cluster is ready; the payload lists the controllers that are not voters.
-        case ready(withoutVote: [DevPlan.Node])
+        case ready(observers: [DevPlan.Node])
     }
 
     /// Emits `ready` once there is an active controller and every broker is unfenced.
@@ -34,9 +34,9 @@ struct DevReadiness {
         var missing = "an active controller"
         while !Task.isCancelled {
             for client in clients {
-                switch await ask(client) {
-                case .lacks(let what)?: missing = what
-                case .ready(let withoutVote)?: return events.yield(.ready(withoutVote: withoutVote))
+                switch await status(client) {
+                case .waitingFor(let what)?: missing = what
+                case .ready(let observers)?: return events.yield(.ready(observers: observers))
                 case nil: break
                 }
             }
@@ -49,12 +49,12 @@ struct DevReadiness {
     }
 
     /// Queries one controller, and returns `nil` if the request fails.
-    private func ask(_ client: RPCClient) async -> Answer? {
+    private func status(_ client: RPCClient) async -> Status? {
         do {
             let quorum = try await client.call(
                 "/millrace.v1.Quorum/DescribeQuorum", WireDescribeQuorumRequest(),
                 returning: WireDescribeQuorumResponse.self, timeout: .seconds(2))
-            guard quorum.hasLeaderID else { return .lacks("an active controller") }
+            guard quorum.hasLeaderID else { return .waitingFor("an active controller") }
             let cluster = try await client.call(
                 "/millrace.v1.Admin/DescribeCluster", WireDescribeClusterRequest(),
                 returning: WireDescribeClusterResponse.self, timeout: .seconds(2))
@@ -62,11 +62,11 @@ struct DevReadiness {
                 cluster.nodes.filter { $0.role == "broker" && !$0.fenced }.map(\.id))
             let waiting = plan.brokers.filter { !serving.contains($0.id) }
             guard waiting.isEmpty else {
-                return .lacks(
+                return .waitingFor(
                     waiting.map { "\($0.name) (log: \($0.logPath))" }.joined(separator: ", "))
             }
             let voters = Set(quorum.voters.map(\.id))
-            return .ready(withoutVote: plan.controllers.filter { !voters.contains($0.id) })
+            return .ready(observers: plan.controllers.filter { !voters.contains($0.id) })
         } catch {
             return nil
         }

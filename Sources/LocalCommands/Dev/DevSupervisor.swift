@@ -10,14 +10,14 @@ struct DevSupervisor {
     enum Event: Sendable {
         case stop(reason: String)
         case exited(node: Int32, pid: pid_t, ChildProcess.Exit)
-        case startAgain(node: Int32)
+        case restart(node: Int32)
         /// The node logs are due for a size check.
         case rotateLogs
         case waitingFor(String)
         /// The cluster is ready; the payload lists the controllers that are not voters.
-        case ready(withoutVote: [DevPlan.Node])
+        case ready(observers: [DevPlan.Node])
         /// The nodes being stopped did not exit in time.
-        case outOfPatience(round: Int)
+        case shutdownTimedOut(round: Int)
     }
 
     /// The thread-safe event queue.
@@ -47,7 +47,7 @@ struct DevSupervisor {
     let events: Events
 
     /// The time that nodes have to shut down gracefully.
-    private static let patience: Duration = .seconds(20)
+    private static let shutdownTimeout: Duration = .seconds(20)
 
     /// The interval between log size checks.
     private static let logInterval: Duration = .seconds(10)
@@ -56,9 +56,9 @@ struct DevSupervisor {
     private var pids: [Int32: pid_t] = [:]
     /// The number of consecutive restarts of each node.
     private var restarts: [Int32: Int] = [:]
-    private var starts: [Int32: MonotonicTime] = [:]
+    private var startTimes: [Int32: MonotonicTime] = [:]
     /// A node that has run this long counts as stable, which resets its restart backoff.
-    private static let provingTime: Duration = .seconds(2)
+    private static let stableUptime: Duration = .seconds(2)
     private let pipeForChildren: Int32
 
     init(plan: DevPlan, restart: Bool, resumed: Bool, events: Events) {
@@ -78,7 +78,7 @@ struct DevSupervisor {
         let count =
             counted(plan.controllers.count, "controller") + " and "
             + counted(plan.brokers.count, "broker")
-        say("\(resumed ? "Resuming" : "Starting") \(count) on \(plan.directory)")
+        announce("\(resumed ? "Resuming" : "Starting") \(count) on \(plan.directory)")
         do {
             for node in plan.nodes { try start(node) }
             let readiness = Task { [plan, events] in
@@ -99,36 +99,36 @@ struct DevSupervisor {
         for await event in events.stream {
             switch event {
             case .stop(let reason):
-                say("Stopping: \(reason)")
+                announce("Stopping: \(reason)")
                 return
             case .exited(let id, let pid, let exit):
                 guard let node = plan.nodes.first(where: { $0.id == id }), pids[id] == pid else {
                     continue
                 }
                 pids[id] = nil
-                try ClusterFile.write(plan, pids: pids)
+                try DevClusterFile.write(plan, pids: pids)
                 let text = "\(node.name) (pid \(pid)) \(exit); log: \(node.logPath)"
-                if let line = ClusterFile.lastLine(of: node.logPath) {
-                    say("\(text)\n  last line: \(line)")
+                if let line = DevClusterFile.lastLine(of: node.logPath) {
+                    announce("\(text)\n  last line: \(line)")
                 } else {
-                    say(text)
+                    announce(text)
                 }
-                try planRestart(of: node, isReady: isReady)
-            case .startAgain(let id):
+                try scheduleRestart(of: node, isReady: isReady)
+            case .restart(let id):
                 guard let node = plan.nodes.first(where: { $0.id == id }), pids[id] == nil else {
                     continue
                 }
                 try start(node)
-                say("Restarted \(node.name), pid \(pids[id] ?? 0)")
+                announce("Restarted \(node.name), pid \(pids[id] ?? 0)")
             case .rotateLogs:
                 rotateLogs()
             case .waitingFor(let what):
-                say("Still waiting for \(what)")
-            case .ready(let withoutVote):
+                announce("Still waiting for \(what)")
+            case .ready(let observers):
                 isReady = true
                 restarts = [:]
-                printWelcome(withoutVote)
-            case .outOfPatience: break
+                printWelcome(observers)
+            case .shutdownTimedOut: break
             }
         }
     }
@@ -138,13 +138,13 @@ struct DevSupervisor {
             do {
                 try LogRotation.rotate(node.logPath)
             } catch {
-                say("\(error)")
+                announce("\(error)")
             }
         }
         events.yield(.rotateLogs, after: Self.logInterval)
     }
 
-    private mutating func planRestart(of node: DevPlan.Node, isReady: Bool) throws {
+    private mutating func scheduleRestart(of node: DevPlan.Node, isReady: Bool) throws {
         guard restart else {
             guard isReady else {
                 throw CommandFailure("\(node.name) exited before the cluster was ready")
@@ -152,14 +152,14 @@ struct DevSupervisor {
             guard !pids.isEmpty else { throw CommandFailure("all nodes have exited") }
             return
         }
-        if let start = starts[node.id], SystemClock.now - start > Self.provingTime {
+        if let start = startTimes[node.id], SystemClock.now - start > Self.stableUptime {
             restarts[node.id] = 0
         }
         let attempts = restarts[node.id, default: 0]
         restarts[node.id] = attempts + 1
         // Exponential backoff keeps a node that fails at startup from restarting in a tight loop.
         let backoff = Backoff(initial: .milliseconds(100), limit: .milliseconds(12_800))
-        events.yield(.startAgain(node: node.id), after: backoff.pause(after: attempts + 1))
+        events.yield(.restart(node: node.id), after: backoff.pause(after: attempts + 1))
     }
 
     private mutating func start(_ node: DevPlan.Node) throws(CommandFailure) {
@@ -170,11 +170,11 @@ struct DevSupervisor {
                 "--parent-pipe", String(ChildProcess.parentPipe),
             ], logPath: node.logPath, pipe: pipeForChildren)
         pids[node.id] = pid
-        starts[node.id] = SystemClock.now
+        startTimes[node.id] = SystemClock.now
         ChildProcess.watch(pid) { [events, id = node.id] exit in
             events.yield(.exited(node: id, pid: pid, exit))
         }
-        try ClusterFile.write(plan, pids: pids)
+        try DevClusterFile.write(plan, pids: pids)
     }
 
     /// Stops the brokers first, so that they can transfer their leaderships, and then the controllers.
@@ -182,41 +182,41 @@ struct DevSupervisor {
         await stop(plan.brokers, round: 0)
         await stop(plan.controllers, round: 1)
         do {
-            try ClusterFile.write(plan, pids: [:])
+            try DevClusterFile.write(plan, pids: [:])
         } catch {
             printError("millrace: \(error)")
         }
-        say("Stopped; the data is in \(plan.directory)")
+        announce("Stopped; the data is in \(plan.directory)")
     }
 
     private mutating func stop(_ nodes: [DevPlan.Node], round: Int) async {
         let ids = Set(nodes.map(\.id))
         for (id, pid) in pids where ids.contains(id) { kill(pid, SIGTERM) }
-        events.yield(.outOfPatience(round: round), after: Self.patience)
+        events.yield(.shutdownTimedOut(round: round), after: Self.shutdownTimeout)
         guard pids.keys.contains(where: ids.contains) else { return }
         for await event in events.stream {
             switch event {
             case .exited(let id, let pid, let exit) where pids[id] == pid:
                 pids[id] = nil
                 if exit.code != 0, let node = plan.nodes.first(where: { $0.id == id }) {
-                    say("\(node.name) (pid \(pid)) \(exit); log: \(node.logPath)")
+                    announce("\(node.name) (pid \(pid)) \(exit); log: \(node.logPath)")
                 }
-            case .outOfPatience(round):
+            case .shutdownTimedOut(round):
                 for (id, pid) in pids where ids.contains(id) {
-                    say("Node \(id) (pid \(pid)) did not shut down in time; killing it")
+                    announce("Node \(id) (pid \(pid)) did not shut down in time; killing it")
                     kill(pid, SIGKILL)
                 }
-            case .exited, .outOfPatience, .stop, .startAgain, .rotateLogs, .waitingFor, .ready:
+            case .exited, .shutdownTimedOut, .stop, .restart, .rotateLogs, .waitingFor, .ready:
                 break
             }
             guard pids.keys.contains(where: ids.contains) else { return }
         }
     }
 
-    private func printWelcome(_ withoutVote: [DevPlan.Node]) {
+    private func printWelcome(_ observers: [DevPlan.Node]) {
         let program = shellQuoted(CommandLine.arguments.first ?? "millrace")
         let option = plan.brokers.first?.port == 9092 ? "" : " --bootstrap \(plan.bootstrap)"
-        say(
+        announce(
             """
             Ready. Bootstrap address: \(plan.bootstrap)
             Try, in another terminal:
@@ -226,23 +226,24 @@ struct DevSupervisor {
               \(program) quorum status\(option)
             Ctrl-C stops the cluster and keeps the data.
             """)
-        if (try? plan.firstConfiguration().servesConsole) != false {
+        if (try? plan.firstConfiguration().consoleEnabled) != false {
             let scheme = plan.securityProtocol.usesTLS ? "https" : "http"
-            say("Web console: \(scheme)://\(plan.bootstrap)/console/")
+            announce("Web console: \(scheme)://\(plan.bootstrap)/console/")
         }
         if plan.securityProtocol != .plaintext {
-            say("These commands need --profile, or --ca and credentials; see their --help.")
+            announce("These commands need --profile, or --ca and credentials; see their --help.")
         } else if (try? plan.firstConfiguration().authorization) != .enforce {
-            say("Security is disabled: every user of this machine has full access to the cluster.")
+            announce(
+                "Security is disabled: every user of this machine has full access to the cluster.")
         }
-        for node in withoutVote {
-            say(
+        for node in observers {
+            announce(
                 "\(node.name) is an observer; to make it a voter, run:\n  \(program) quorum add-voter "
                     + "\(node.id)@\(DevPlan.host):\(node.port)\(option)")
         }
     }
 
-    private func say(_ text: String) {
+    private func announce(_ text: String) {
         StandardOutput.announce(text)
     }
 }

@@ -15,7 +15,7 @@ import Replicas
 /// state is confined to the control loop.
 final class BrokerChecks: @unchecked Sendable {
     private static let interval = Duration.milliseconds(500)
-    private static let copyCheckInterval = Duration.seconds(5)
+    private static let lagCheckInterval = Duration.seconds(5)
 
     let watchdog: DataLoopWatchdog
     private let configuration: NodeConfiguration
@@ -26,9 +26,9 @@ final class BrokerChecks: @unchecked Sendable {
     private var timer: RepeatedTask?
     private var isStopped = false
     private var wasStalled = false
-    private var copies = StalledCopies()
+    private var reassignments = StalledReassignments()
     /// `nil` while a check is in progress.
-    private var nextCopyCheck: MonotonicTime? = .zero
+    private var nextLagCheck: MonotonicTime? = .zero
 
     init(
         _ configuration: NodeConfiguration, metadata: BrokerMetadata, replicas: ReplicaManager,
@@ -80,10 +80,10 @@ final class BrokerChecks: @unchecked Sendable {
         let (now, image) = (SystemClock.now, metadata.current)
         var problems = prober.problems(now: now)
         if let stall = watchdog.finding { problems.append(stall) }
-        for (broker, partitions) in copies.stalled(now: now) {
+        for (broker, partitions) in reassignments.stalled(now: now) {
             problems.append(
                 "the reassignment of \(image.names(of: partitions)) is stuck: the new replicas on broker "
-                    + "\(broker) have made no progress for \(StalledCopies.timeout.components.seconds) s; "
+                    + "\(broker) have made no progress for \(StalledReassignments.timeout.components.seconds) s; "
                     + "check the throttle in `millrace partition reassign --status`, or --cancel")
         }
         return problems
@@ -97,23 +97,23 @@ final class BrokerChecks: @unchecked Sendable {
         if stall == nil, wasStalled { logger.notice("all data event loops are responsive again") }
         wasStalled = stall != nil
         prober.probe(image.activeBrokers, now: now)
-        checkCopies(image, now: now)
+        checkReassignments(image, now: now)
     }
 
-    private func checkCopies(_ image: MetadataImage, now: MonotonicTime) {
-        guard !image.reassigned.isEmpty else { return copies.update([:], now: now) }
-        guard let due = nextCopyCheck, due <= now else { return }
-        nextCopyCheck = nil
+    private func checkReassignments(_ image: MetadataImage, now: MonotonicTime) {
+        guard !image.reassigned.isEmpty else { return reassignments.update([:], now: now) }
+        guard let due = nextLagCheck, due <= now else { return }
+        nextLagCheck = nil
         let shares = replicas.shards.map { shard in
-            shard.eventLoop.submit { shard.copyLags(of: image.reassigned) }
+            shard.eventLoop.submit { shard.addingReplicaLags(of: image.reassigned) }
         }
         EventLoopFuture.whenAllSucceed(shares, on: control).whenSuccess { [self] shares in
-            var lags: StalledCopies.Lags = [:]
+            var lags: StalledReassignments.Lags = [:]
             for share in shares {
                 lags.merge(share) { known, more in known.merging(more) { $1 } }
             }
-            copies.update(lags, now: now)
-            nextCopyCheck = now + Self.copyCheckInterval
+            reassignments.update(lags, now: now)
+            nextLagCheck = now + Self.lagCheckInterval
         }
     }
 }

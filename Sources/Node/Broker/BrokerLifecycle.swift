@@ -79,10 +79,10 @@ final class BrokerLifecycle: @unchecked Sendable {
     /// The ready brokers in the last heartbeat response; `nil` if the controller's release does not track readiness.
     var readiness: ReadinessReport? { lastReadiness.withLock { $0 } }
 
-    var standing: BrokerStanding {
+    var status: BrokerSessionStatus {
         let now = eventLoop.now
         return membership.withLock { membership in
-            BrokerStanding(
+            BrokerSessionStatus(
                 isFenced: membership.isFenced,
                 silence: .nanoseconds((now - membership.confirmedAt).nanoseconds),
                 sessionTimeout: sessionTimeout)
@@ -96,7 +96,7 @@ final class BrokerLifecycle: @unchecked Sendable {
 
     /// Stops heartbeats after a fatal error, so that the controller fences this broker.
     func fail() {
-        take(
+        handle(
             .end(
                 Failure(
                     status: .unavailable,
@@ -105,11 +105,11 @@ final class BrokerLifecycle: @unchecked Sendable {
 
     /// Stops registration attempts and heartbeats.
     func stop() {
-        take(.end(Failure(status: .unavailable, "broker \(nodeID) was stopped")))
+        handle(.end(Failure(status: .unavailable, "broker \(nodeID) was stopped")))
     }
 
     /// Steps the state machine and performs the effects on the control loop.
-    private func take(_ event: BrokerMembership.Event) {
+    private func handle(_ event: BrokerMembership.Event) {
         let now = eventLoop.now
         let effects = membership.withLock { $0.handle(event, at: now) }
         guard !effects.isEmpty else { return }
@@ -130,20 +130,20 @@ final class BrokerLifecycle: @unchecked Sendable {
         if let end { return completion(.failure(end)) }
         invariant(registration == nil, "a registration is already in progress")
         registration = Registration(request: request, complete: completion)
-        take(.register)
+        handle(.register)
     }
 
     /// Sends heartbeats until controlled shutdown completes or the broker ends.
     func startHeartbeats() {
         eventLoop.preconditionInEventLoop()
-        take(.startHeartbeats)
+        handle(.startHeartbeats)
     }
 
     /// Returns whether this process may act on `image`: it has not ended, and its registration is still the current
     /// one.
     func isCurrent(in image: MetadataImage) -> Bool {
         eventLoop.preconditionInEventLoop()
-        take(.applied(image.brokers[nodeID]?.epoch))
+        handle(.applied(image.brokers[nodeID]?.epoch))
         return !hasEnded
     }
 
@@ -169,7 +169,7 @@ final class BrokerLifecycle: @unchecked Sendable {
                 limit: eventLoop.scheduleTask(in: .nanoseconds(limit.nanoseconds)) {
                     self.finishShutdown(isReleased: false)
                 })
-            take(.shutDown)
+            handle(.shutDown)
         case .released: completion(true)
         case .starting, .registering, .registered, .member, .ended: completion(false)
         }
@@ -182,7 +182,7 @@ final class BrokerLifecycle: @unchecked Sendable {
         case .sendRegistration:
             guard let registration else { return }
             controller.register(registration.request, timeout: Self.registrationTimeout) {
-                self.take(.registrationAnswered($0))
+                self.handle(.registrationResponse($0))
             }
         case .sendHeartbeat(let epoch, let wantsShutdown):
             timer?.cancel()
@@ -198,14 +198,14 @@ final class BrokerLifecycle: @unchecked Sendable {
                 if case .success(let reply) = result {
                     self.lastReadiness.withLock { $0 = reply.readiness }
                 }
-                self.take(.heartbeatAnswered(result))
+                self.handle(.heartbeatResponse(result))
             }
         case .wait(let time):
             timer?.cancel()
-            timer = eventLoop.scheduleTask(deadline: time) { self.take(.waited) }
+            timer = eventLoop.scheduleTask(deadline: time) { self.handle(.timerFired) }
         case .registered(let reply): finishRegistration(.success(reply))
-        case .refused(let error): finishRegistration(.failure(error))
-        case .registrationWaits(let reason):
+        case .rejected(let error): finishRegistration(.failure(error))
+        case .retryingRegistration(let reason):
             logger.info("registration failed; retrying", metadata: ["reason": "\(reason)"])
         case .fenced: logger.info("fenced by the controller")
         case .unfenced:
@@ -216,14 +216,14 @@ final class BrokerLifecycle: @unchecked Sendable {
             logger.warning(
                 "heartbeats to the active controller are failing",
                 metadata: ["error": "\(error.message)"])
-        case .foundContact: logger.info("heartbeats to the active controller succeed again")
+        case .regainedContact: logger.info("heartbeats to the active controller succeed again")
         case .ended(let reason):
             timer?.cancel()
             timer = nil
             finishRegistration(.failure(reason))
             finishShutdown(isReleased: false)
             finishUnfencing(.failure(reason))
-        case .lostPlace(let reason): onFailure?(reason)
+        case .lostRegistration(let reason): onFailure?(reason)
         }
     }
 
@@ -255,7 +255,7 @@ extension BrokerLifecycle {
         }
     }
 
-    func untilUnfenced() async throws {
+    func waitUntilUnfenced() async throws {
         try await onLoop { promise in
             self.whenUnfenced { promise.completeWith($0.mapError { $0 }) }
         }

@@ -24,7 +24,7 @@ struct BrokerMembership: Sendable {
     struct Registering: Sendable {
         var start: NIODeadline
         /// The last error message, so that each reason is logged once.
-        var lastRefusal: String?
+        var lastError: String?
     }
 
     /// The state of a broker that sends heartbeats.
@@ -39,18 +39,18 @@ struct BrokerMembership: Sendable {
     struct Heartbeats: Sendable {
         var role = Role.fenced
         var lastSent: NIODeadline
-        var isUnderWay = true
+        var isInFlight = true
         /// Whether the previous heartbeat succeeded.
-        var isHeard = true
+        var lastSucceeded = true
     }
 
     enum Event: Sendable {
         case register
-        case registrationAnswered(Result<RegistrationReply, Failure>)
+        case registrationResponse(Result<RegistrationReply, Failure>)
         case startHeartbeats
-        case heartbeatAnswered(Result<HeartbeatReply, Failure>)
+        case heartbeatResponse(Result<HeartbeatReply, Failure>)
         /// The deadline of `Effect.wait` has passed.
-        case waited
+        case timerFired
         /// Starts controlled shutdown.
         case shutDown
         /// The epoch of this broker's newest registration in the metadata; `nil` if there is none.
@@ -66,24 +66,24 @@ struct BrokerMembership: Sendable {
         case wait(until: NIODeadline)
         case registered(RegistrationReply)
         /// The registration was rejected permanently.
-        case refused(Failure)
-        case registrationWaits(reason: String)
+        case rejected(Failure)
+        case retryingRegistration(reason: String)
         case fenced
         case unfenced
         case released
         /// Heartbeats have started to fail.
         case lostContact(Failure)
-        case foundContact
+        case regainedContact
         /// Fails all pending operations.
         case ended(Failure)
         /// The registration was superseded or removed, so the process must stop.
-        case lostPlace(Failure)
+        case lostRegistration(Failure)
     }
 
-    private static let registrationPause = TimeAmount.milliseconds(100)
+    private static let registrationBackoff = TimeAmount.milliseconds(100)
     /// The heartbeat interval while the broker is fenced, or after a failed heartbeat.
-    private static let hurriedPause = TimeAmount.milliseconds(50)
-    private static let shutdownPause = TimeAmount.milliseconds(20)
+    private static let fastInterval = TimeAmount.milliseconds(50)
+    private static let shutdownInterval = TimeAmount.milliseconds(20)
 
     private let nodeID: NodeID
     private let sessionTimeout: TimeAmount
@@ -135,36 +135,36 @@ struct BrokerMembership: Sendable {
             guard case .starting = phase else { return [] }
             phase = .registering(Registering(start: now))
             return [.sendRegistration]
-        case .registrationAnswered(let result):
+        case .registrationResponse(let result):
             guard case .registering(let registering) = phase else { return [] }
-            return answered(registering, result, at: now)
+            return handleResponse(registering, result, at: now)
         case .startHeartbeats:
             guard case .registered(let reply) = phase else { return [] }
             phase = .member(reply, Heartbeats(lastSent: now))
             return [.sendHeartbeat(reply.epoch, wantsShutdown: false)]
-        case .heartbeatAnswered(let result):
+        case .heartbeatResponse(let result):
             guard case .member(let reply, let heartbeats) = phase else { return [] }
-            return answered(reply, heartbeats, result, at: now)
-        case .waited:
+            return handleResponse(reply, heartbeats, result, at: now)
+        case .timerFired:
             if case .registering = phase { return [.sendRegistration] }
-            return beat(at: now)
+            return sendHeartbeat(at: now)
         case .shutDown:
             guard case .member(let reply, var heartbeats) = phase else { return [] }
             heartbeats.role = .shuttingDown(
                 isFenced: heartbeats.role.isFenced, isAnnounced: false)
             phase = .member(reply, heartbeats)
-            return beat(at: now)
+            return sendHeartbeat(at: now)
         case .applied(nil):
-            return lose(unregistered)
+            return loseRegistration(unregistered)
         case .applied(let registered?):
-            return registered > epoch ? lose(superseded) : []
+            return registered > epoch ? loseRegistration(superseded) : []
         case .end(let reason):
             phase = .ended(reason, epoch)
             return [.ended(reason)]
         }
     }
 
-    private mutating func answered(
+    private mutating func handleResponse(
         _ registering: Registering, _ result: Result<RegistrationReply, Failure>,
         at now: NIODeadline
     ) -> [Effect] {
@@ -173,15 +173,15 @@ struct BrokerMembership: Sendable {
             phase = .registered(reply)
             return [.registered(reply)]
         case .failure(let error):
-            if isFinal(error, after: now - registering.start) {
+            if isPermanent(error, after: now - registering.start) {
                 phase = .starting
-                return [.refused(error)]
+                return [.rejected(error)]
             }
             phase = .registering(
-                Registering(start: registering.start, lastRefusal: error.message))
-            let wait = Effect.wait(until: now + Self.registrationPause)
-            return error.message == registering.lastRefusal
-                ? [wait] : [.registrationWaits(reason: error.message), wait]
+                Registering(start: registering.start, lastError: error.message))
+            let wait = Effect.wait(until: now + Self.registrationBackoff)
+            return error.message == registering.lastError
+                ? [wait] : [.retryingRegistration(reason: error.message), wait]
         }
     }
 
@@ -189,7 +189,7 @@ struct BrokerMembership: Sendable {
     ///
     /// This process's predecessor is awaited indefinitely, because each new active controller renews its session.
     /// Another process that is known to be alive is awaited for two session timeouts.
-    private func isFinal(_ error: Failure, after waited: TimeAmount) -> Bool {
+    private func isPermanent(_ error: Failure, after waited: TimeAmount) -> Bool {
         switch error.code {
         case .inconsistentClusterID, .unsupportedVersion, .invalidRequest: true
         case .duplicateBrokerRegistration: waited > sessionTimeout * 2
@@ -200,8 +200,8 @@ struct BrokerMembership: Sendable {
     // MARK: Heartbeats
 
     /// Sends a heartbeat, unless one is in flight.
-    private mutating func beat(at now: NIODeadline) -> [Effect] {
-        guard case .member(let reply, var heartbeats) = phase, !heartbeats.isUnderWay else {
+    private mutating func sendHeartbeat(at now: NIODeadline) -> [Effect] {
+        guard case .member(let reply, var heartbeats) = phase, !heartbeats.isInFlight else {
             return []
         }
         var wantsShutdown = false
@@ -209,27 +209,27 @@ struct BrokerMembership: Sendable {
             wantsShutdown = true
             heartbeats.role = .shuttingDown(isFenced: isFenced, isAnnounced: true)
         }
-        heartbeats.isUnderWay = true
+        heartbeats.isInFlight = true
         heartbeats.lastSent = now
         phase = .member(reply, heartbeats)
         return [.sendHeartbeat(reply.epoch, wantsShutdown: wantsShutdown)]
     }
 
-    private mutating func answered(
+    private mutating func handleResponse(
         _ registration: RegistrationReply, _ before: Heartbeats,
         _ result: Result<HeartbeatReply, Failure>, at now: NIODeadline
     ) -> [Effect] {
         var heartbeats = before
-        heartbeats.isUnderWay = false
+        heartbeats.isInFlight = false
         var effects: [Effect] = []
         switch result {
         case .success(let reply):
             confirmedAt = before.lastSent
-            heartbeats.isHeard = true
-            if !before.isHeard { effects.append(.foundContact) }
+            heartbeats.lastSucceeded = true
+            if !before.lastSucceeded { effects.append(.regainedContact) }
             // A broker that may shut down leads nothing.
             let isFenced = reply.isFenced || reply.shouldShutDown
-            heartbeats.role = before.role.told(isFenced: isFenced)
+            heartbeats.role = before.role.updated(isFenced: isFenced)
             if before.role.isFenced != isFenced { effects.append(isFenced ? .fenced : .unfenced) }
             if reply.shouldShutDown {
                 phase = .released(registration)
@@ -237,34 +237,34 @@ struct BrokerMembership: Sendable {
             }
         case .failure(let error):
             // The active controller knows every registration, so these errors are permanent.
-            if error.code == .staleBrokerEpoch { return lose(superseded) }
-            if error.code == .brokerIDNotRegistered { return lose(unregistered) }
-            if before.isHeard { effects.append(.lostContact(error)) }
-            heartbeats.isHeard = false
+            if error.code == .staleBrokerEpoch { return loseRegistration(superseded) }
+            if error.code == .brokerIDNotRegistered { return loseRegistration(unregistered) }
+            if before.lastSucceeded { effects.append(.lostContact(error)) }
+            heartbeats.lastSucceeded = false
         }
         phase = .member(registration, heartbeats)
         // A shutdown request is sent without waiting for the next interval.
         if case .shuttingDown(_, isAnnounced: false) = heartbeats.role {
-            return effects + beat(at: now)
+            return effects + sendHeartbeat(at: now)
         }
-        return effects + [.wait(until: max(now, heartbeats.lastSent + pause(heartbeats)))]
+        return effects + [.wait(until: max(now, heartbeats.lastSent + interval(heartbeats)))]
     }
 
     /// Returns the interval until the next heartbeat.
-    private func pause(_ heartbeats: Heartbeats) -> TimeAmount {
-        let hurried = min(heartbeatInterval, Self.hurriedPause)
+    private func interval(_ heartbeats: Heartbeats) -> TimeAmount {
+        let fast = min(heartbeatInterval, Self.fastInterval)
         return switch heartbeats.role {
-        case .shuttingDown: Self.shutdownPause
-        case .fenced: hurried
-        case .serving: heartbeats.isHeard ? heartbeatInterval : hurried
+        case .shuttingDown: Self.shutdownInterval
+        case .fenced: fast
+        case .serving: heartbeats.lastSucceeded ? heartbeatInterval : fast
         }
     }
 
     // MARK: Lost registration
 
-    private mutating func lose(_ reason: Failure) -> [Effect] {
+    private mutating func loseRegistration(_ reason: Failure) -> [Effect] {
         phase = .ended(reason, epoch)
-        return [.ended(reason), .lostPlace(reason)]
+        return [.ended(reason), .lostRegistration(reason)]
     }
 
     private var superseded: Failure {
@@ -292,7 +292,7 @@ extension BrokerMembership.Role {
     }
 
     /// Returns the role after a heartbeat response.
-    fileprivate func told(isFenced: Bool) -> Self {
+    fileprivate func updated(isFenced: Bool) -> Self {
         switch self {
         case .fenced, .serving: isFenced ? .fenced : .serving
         case .shuttingDown(_, let isAnnounced):

@@ -5,7 +5,6 @@ import NIOCore
 import NIOPosix
 package import NodeCore
 import Network
-import Quorum
 import Storage
 import Synchronization
 package import Telemetry
@@ -16,17 +15,17 @@ package import Telemetry
 /// else that must not wait for a disk run on one control loop.
 package final class BrokerNode: Sendable {
     private struct Running {
-        var parts: BrokerParts
+        var components: BrokerComponents
         var listeners: NodeListeners?
     }
 
     /// How long in-flight requests may take to complete at shutdown.
     private static let grace = Duration.seconds(2)
     /// The timeout of controlled shutdown.
-    private static let shutdownLimit = Duration.seconds(10)
+    private static let controlledShutdownTimeout = Duration.seconds(10)
 
     private let configuration: NodeConfiguration
-    private let measures: NodeMeasures
+    private let measures: NodeMetricsCollector
     private let logger: Logger
     private let dataLoops: MultiThreadedEventLoopGroup
     private let watchdog: DataLoopWatchdog
@@ -43,7 +42,7 @@ package final class BrokerNode: Sendable {
         thresholds: LogThresholds? = nil, logger: Logger
     ) {
         self.configuration = configuration
-        measures = NodeMeasures(
+        measures = NodeMetricsCollector(
             configuration, registry: metrics, thresholds: thresholds, logger: logger)
         self.logger = logger
         watchdog = DataLoopWatchdog(timeout: configuration.brokerStallTimeout)
@@ -63,30 +62,30 @@ package final class BrokerNode: Sendable {
     package func start() async throws {
         let properties = try MetaProperties.check(
             configuration.metadataLogDirectory, nodeID: configuration.nodeID)
-        let directories = try LogDirectorySurvey(
+        let directories = try LogDirectoryScan(
             of: configuration.logDirectories, required: configuration.metadataLogDirectory,
             nodeID: configuration.nodeID, clusterID: properties.clusterID)
         let security = try NodeSecurity(configuration, logger: logger)
         let control = controlLoops.next()
         let data = Array(dataLoops.makeIterator())
-        let parts = try await control.submit { [configuration, watchdog, measures, logger] in
-            try BrokerParts(
+        let components = try await control.submit { [configuration, watchdog, measures, logger] in
+            try BrokerComponents(
                 configuration: configuration, properties: properties,
                 directories: directories, control: control, data: data, watchdog: watchdog,
                 security: security, measures: measures, logger: logger,
                 onFailure: { [weak self] in self?.onFailure?($0) })
         }.get()
-        running.withLock { $0 = Running(parts: parts) }
-        let doors = try await control.submit { parts.makeDoors() }.get()
+        running.withLock { $0 = Running(components: components) }
+        let handlers = try await control.submit { components.makeHandlers() }.get()
         let listeners = try await NodeListeners(
-            configuration, doors: doors, security: security, memory: measures.memory,
+            configuration, handlers: handlers, security: security, memory: measures.memory,
             group: dataLoops,
             logger: logger.of(.connections))
         running.withLock { $0?.listeners = listeners }
         measures.add(listeners)
-        try await control.submit { try parts.start() }.get()
-        try await parts.register(ports: listeners.all.mapValues(\.port))
-        try await parts.lifecycle.untilUnfenced()
+        try await control.submit { try components.start() }.get()
+        try await components.register(ports: listeners.all.mapValues(\.port))
+        try await components.lifecycle.waitUntilUnfenced()
     }
 
     /// Performs controlled shutdown, drains in-flight requests and closes every log cleanly.
@@ -96,18 +95,18 @@ package final class BrokerNode: Sendable {
             return running
         }
         if let stopping {
-            let lifecycle = stopping.parts.lifecycle
+            let lifecycle = stopping.components.lifecycle
             if configuration.controlledShutdown, !lifecycle.isFenced, !lifecycle.hasEnded {
                 let moved = await lifecycle.controlledShutdown(
-                    within: Self.shutdownLimit)
+                    within: Self.controlledShutdownTimeout)
                 if !moved {
                     logger.warning("controlled shutdown did not complete; stopping anyway")
                 }
             }
             lifecycle.stop()
-            stopping.parts.endStreams()
+            stopping.components.endStreams()
             await stopping.listeners?.stop(grace: Self.grace)
-            await stopping.parts.stop()
+            await stopping.components.stop()
         }
         try? await dataLoops.shutdownGracefully()
         try? await controlLoops.shutdownGracefully()

@@ -19,7 +19,7 @@ final class LoadReporter: @unchecked Sendable {
     /// The limit per request, so that a report blocks neither node's event loop.
     private static let maxPartitions = 10_000
     /// Idle replicas are also checked at this interval, because retention shrinks them.
-    private static let looksBetweenWalks = 60
+    private static let pollsPerFullScan = 60
 
     private let replicas: ReplicaManager
     private let directoryIDs: [String: DirectoryID]
@@ -27,14 +27,14 @@ final class LoadReporter: @unchecked Sendable {
     private let send: Send
     private var timer: RepeatedTask?
     /// The last measured space of each log directory, by path.
-    private(set) var rooms: [String: DiskRoom] = [:]
+    private(set) var diskSpace: [String: DiskSpace] = [:]
     /// The forecast of when each log directory will be full, by path.
-    private(set) var forecasts: [String: FillForecast] = [:]
+    private(set) var forecasts: [String: DiskFullForecast] = [:]
     /// The directories with a space check in progress.
-    private var asked: Set<String> = []
+    private var pendingChecks: Set<String> = []
     private var isReporting = false
-    private var looks = 0
-    private var isNew = true
+    private var pollCount = 0
+    private var needsFullReport = true
 
     /// - Parameter directoryIDs: the ids of the log directories, by path.
     init(
@@ -51,10 +51,10 @@ final class LoadReporter: @unchecked Sendable {
 
     func start() {
         control.preconditionInEventLoop()
-        askDisks()
+        checkDiskSpace()
         let delay = TimeAmount.nanoseconds(interval.nanoseconds)
         timer = control.scheduleRepeatedTask(initialDelay: delay, delay: delay) { [weak self] _ in
-            self?.look()
+            self?.poll()
         }
     }
 
@@ -64,16 +64,16 @@ final class LoadReporter: @unchecked Sendable {
         timer = nil
     }
 
-    private func look() {
-        askDisks()
+    private func poll() {
+        checkDiskSpace()
         guard !isReporting, replicas.brokerEpoch != .none else { return }
         isReporting = true
-        looks += 1
-        let isComplete = isNew
-        let isWalk = isComplete || looks % Self.looksBetweenWalks == 0
+        pollCount += 1
+        let isComplete = needsFullReport
+        let isFullScan = isComplete || pollCount % Self.pollsPerFullScan == 0
         let shares = replicas.shards.map { [gap = interval / 2] shard in
             shard.eventLoop.submit {
-                shard.takeLoads(isComplete: isComplete, ofAll: isWalk, atLeast: gap)
+                shard.takeLoads(isComplete: isComplete, ofAll: isFullScan, atLeast: gap)
             }
         }
         EventLoopFuture.whenAllSucceed(shares, on: control).whenComplete { [self] result in
@@ -91,40 +91,40 @@ final class LoadReporter: @unchecked Sendable {
     private func report(_ partitions: ArraySlice<LoadReport.Partition>, isComplete: Bool) {
         let report = LoadReport(
             broker: replicas.options.nodeID, epoch: replicas.brokerEpoch, isComplete: isComplete,
-            disks: rooms.sorted { $0.key < $1.key }.map(\.value),
+            disks: diskSpace.sorted { $0.key < $1.key }.map(\.value),
             partitions: Array(partitions.prefix(Self.maxPartitions)))
         let rest = partitions.dropFirst(Self.maxPartitions)
         send(report) { [self] result in
             switch result {
             case .success(let wantsAll):
-                isNew = wantsAll
+                needsFullReport = wantsAll
                 if !wantsAll, !rest.isEmpty, timer != nil {
                     return self.report(rest, isComplete: false)
                 }
             case .failure:
-                isNew = true
+                needsFullReport = true
             }
             isReporting = false
         }
     }
 
     /// Checks the free space on each disk's own threads, so that a hung disk blocks nothing else.
-    private func askDisks() {
+    private func checkDiskSpace() {
         for disk in replicas.disks.disks {
             let directory = disk.directory
             let path = directory.path
-            guard asked.insert(path).inserted else { continue }
+            guard pendingChecks.insert(path).inserted else { continue }
             let id = directoryIDs[path] ?? .zero
             disk.threads.run { [self] in
                 let space = disk.hasFailed ? nil : try? directory.fileSystem.space(at: path)
                 control.execute { [self] in
-                    asked.remove(path)
+                    pendingChecks.remove(path)
                     if let space {
-                        forecasts[path, default: FillForecast()].see(
+                        forecasts[path, default: DiskFullForecast()].record(
                             free: Int64(clamping: space.free), now: SystemClock.now)
                     }
-                    rooms[path] = space.map { space in
-                        DiskRoom(
+                    diskSpace[path] = space.map { space in
+                        DiskSpace(
                             directory: id, total: Int64(clamping: space.total),
                             free: Int64(clamping: space.free))
                     }

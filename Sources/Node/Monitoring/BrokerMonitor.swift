@@ -13,20 +13,20 @@ import Telemetry
 /// A broker's health checks and metrics.
 final class BrokerMonitor: Monitor {
     private let configuration: NodeConfiguration
-    private let node: NodeMeasures
+    private let node: NodeMetricsCollector
     private let lifecycle: BrokerLifecycle
     private let metadata: BrokerMetadata
     private let replicas: ReplicaManager
     private let load: LoadReporter
     private let groups: GroupLags
-    private let queues: QueueRegistry
+    private let shareGroups: ShareGroupRegistry
     /// Returns the last known leader of the metadata quorum.
     private let controller: @Sendable () async -> NodeID?
 
     init(
-        _ configuration: NodeConfiguration, node: NodeMeasures, lifecycle: BrokerLifecycle,
+        _ configuration: NodeConfiguration, node: NodeMetricsCollector, lifecycle: BrokerLifecycle,
         metadata: BrokerMetadata, replicas: ReplicaManager, load: LoadReporter,
-        groups: GroupLags, queues: QueueRegistry,
+        groups: GroupLags, shareGroups: ShareGroupRegistry,
         controller: @escaping @Sendable () async -> NodeID?
     ) {
         self.configuration = configuration
@@ -36,42 +36,42 @@ final class BrokerMonitor: Monitor {
         self.replicas = replicas
         self.load = load
         self.groups = groups
-        self.queues = queues
+        self.shareGroups = shareGroups
         self.controller = controller
     }
 
-    func readiness() async -> HealthVerdict { readinessNow }
+    func readiness() async -> HealthStatus { currentReadiness }
 
-    private var readinessNow: HealthVerdict {
+    private var currentReadiness: HealthStatus {
         let membership = self.membership
-        guard membership == .good, let readiness = lifecycle.readiness,
+        guard membership == .healthy, let readiness = lifecycle.readiness,
             readiness.readyBrokers[configuration.nodeID] == nil
         else { return membership }
-        return .bad(reason: readiness.reason)
+        return .unhealthy(reason: readiness.reason)
     }
 
     /// Whether this broker is unfenced, and in contact with the active controller.
-    private var membership: HealthVerdict {
-        let standing = lifecycle.standing
-        if lifecycle.hasEnded { return .bad(reason: "the broker is stopping") }
-        if standing.isFenced {
-            return .bad(
+    private var membership: HealthStatus {
+        let status = lifecycle.status
+        if lifecycle.hasEnded { return .unhealthy(reason: "the broker is stopping") }
+        if status.isFenced {
+            return .unhealthy(
                 reason:
                     "the broker is fenced: the active controller has not unfenced it yet, or has fenced it "
                     + "again; see the broker's log")
         }
-        guard standing.unconfirmedTime == .zero else {
-            return .bad(
+        guard status.staleness == .zero else {
+            return .unhealthy(
                 reason: "heartbeats to the active controller have failed for "
-                    + "\(standing.unconfirmedMilliseconds) ms; see `millrace quorum status`")
+                    + "\(status.stalenessMilliseconds) ms; see `millrace quorum status`")
         }
-        return .good
+        return .healthy
     }
 
-    func safetyOfStop() async -> HealthVerdict {
+    func safetyOfStop() async -> HealthStatus {
         // Without heartbeats, this broker's metadata may be stale.
-        if !lifecycle.isFenced, case .bad(let reason) = membership {
-            return .bad(reason: "the current ISRs are unknown: " + reason)
+        if !lifecycle.isFenced, case .unhealthy(let reason) = membership {
+            return .unhealthy(reason: "the current ISRs are unknown: " + reason)
         }
         return metadata.current.safetyOfStop(
             of: configuration.nodeID, ready: lifecycle.readiness?.readyBrokers)
@@ -79,12 +79,12 @@ final class BrokerMonitor: Monitor {
 
     func measure(into samples: inout MetricSamples) async {
         node.measure(into: &samples)
-        samples.add(NodeMetrics.ready, readinessNow == .good ? 1 : 0)
+        samples.add(NodeMetrics.ready, currentReadiness == .healthy ? 1 : 0)
         samples.add(NodeMetrics.metadataOffset, metadata.appliedOffset.rawValue)
         samples.add(NodeMetrics.knowsLeader, await controller() == nil ? 0 : 1)
         add(await measureReplicas(), to: &samples)
         addTraffic(to: &samples)
-        queues.measure(into: &samples)
+        shareGroups.measure(into: &samples)
         replicas.environment.limits.measure(into: &samples)
         await addDirectories(to: &samples)
         let lags = await groups.current()
@@ -98,25 +98,25 @@ final class BrokerMonitor: Monitor {
         }
     }
 
-    private func measureReplicas() async -> ReplicaMeasures {
-        let shares = replicas.shards.enumerated().map { place, shard in
-            let asked = SystemClock.now
+    private func measureReplicas() async -> ReplicaMetrics {
+        let futures = replicas.shards.enumerated().map { index, shard in
+            let submittedAt = SystemClock.now
             return shard.eventLoop.submit {
-                let delay = max(.zero, shard.now - asked)
+                let delay = max(.zero, shard.now - submittedAt)
                 var measures = shard.measure()
-                measures.loopDelays[place] = delay
+                measures.loopDelays[index] = delay
                 return measures
             }
         }
-        var all = ReplicaMeasures()
-        for share in shares {
+        var all = ReplicaMetrics()
+        for future in futures {
             // This fails only when the broker is shutting down.
-            if let measures = try? await share.get() { all += measures }
+            if let measures = try? await future.get() { all += measures }
         }
         return all
     }
 
-    private func add(_ measures: ReplicaMeasures, to samples: inout MetricSamples) {
+    private func add(_ measures: ReplicaMetrics, to samples: inout MetricSamples) {
         let states = [
             ("leader", measures.leading), ("follower", measures.following),
             ("offline", measures.offline), ("waiting", measures.others),
@@ -124,14 +124,14 @@ final class BrokerMonitor: Monitor {
         for (state, count) in states {
             samples.add(NodeMetrics.replicas, count, [("state", state)])
         }
-        samples.add(NodeMetrics.waitingWrites, measures.waitingWrites)
-        samples.add(NodeMetrics.waitingFetches, measures.waitingFetches)
-        for (place, delay) in measures.loopDelays.sorted(by: { $0.key < $1.key }) {
-            samples.add(NodeMetrics.loopDelay, delay, [("loop", "\(place)")])
+        samples.add(NodeMetrics.pendingProduceRequests, measures.waitingWrites)
+        samples.add(NodeMetrics.pendingFetchRequests, measures.waitingFetches)
+        for (index, delay) in measures.loopDelays.sorted(by: { $0.key < $1.key }) {
+            samples.add(NodeMetrics.loopDelay, delay, [("loop", "\(index)")])
         }
         // Followers without lag are reported too, so that a graph shows zero and not a gap.
         for broker in metadata.current.brokers.keys.sorted() where broker != configuration.nodeID {
-            let lag = measures.followers[broker] ?? ReplicaMeasures.Lag()
+            let lag = measures.followers[broker] ?? ReplicaMetrics.Lag()
             let labels: MetricSamples.Labels = [("follower", "\(broker)")]
             samples.add(NodeMetrics.followerLag, lag.records, labels)
             samples.add(NodeMetrics.followerLagTime, lag.time, labels)
@@ -156,7 +156,7 @@ final class BrokerMonitor: Monitor {
 
     private func addDirectories(to samples: inout MetricSamples) async {
         let known = try? await replicas.controlLoop.submit { [load] in
-            (rooms: load.rooms, forecasts: load.forecasts)
+            (rooms: load.diskSpace, forecasts: load.forecasts)
         }.get()
         for directory in replicas.disks.unusable {
             samples.add(NodeMetrics.directoryState, 0, [("path", directory.path)])
@@ -165,12 +165,12 @@ final class BrokerMonitor: Monitor {
             let labels: MetricSamples.Labels = [("path", disk.directory.path)]
             samples.add(
                 NodeMetrics.directoryState, disk.hasFailed || disk.isFull ? 0 : 1, labels)
-            guard let room = known?.rooms[disk.directory.path] else { continue }
-            samples.add(NodeMetrics.directorySize, room.total, labels)
-            samples.add(NodeMetrics.directoryFree, room.free, labels)
+            guard let space = known?.rooms[disk.directory.path] else { continue }
+            samples.add(NodeMetrics.directorySize, space.total, labels)
+            samples.add(NodeMetrics.directoryFree, space.free, labels)
             let forecast = known?.forecasts[disk.directory.path]?.timeUntilFull
             samples.add(
-                NodeMetrics.directoryFullIn,
+                NodeMetrics.directoryTimeToFull,
                 forecast.map { Double($0.nanoseconds) / 1e9 } ?? .infinity, labels)
         }
     }

@@ -19,7 +19,7 @@ import Telemetry
 /// constant.
 final class ControllerMonitor: Monitor, @unchecked Sendable {
     private let configuration: NodeConfiguration
-    private let node: NodeMeasures
+    private let node: NodeMetricsCollector
     private let eventLoop: any EventLoop
     private let quorum: any QuorumControl
     private let controller: ActiveController
@@ -27,10 +27,10 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
     /// When this controller last became active, in milliseconds since the Unix epoch.
     var activeSince: Int64?
 
-    private static let patience = Duration.seconds(3)
+    private static let timeout = Duration.seconds(3)
 
     init(
-        _ configuration: NodeConfiguration, node: NodeMeasures, eventLoop: any EventLoop,
+        _ configuration: NodeConfiguration, node: NodeMetricsCollector, eventLoop: any EventLoop,
         quorum: any QuorumControl, controller: ActiveController,
         forwarder: ActiveControllerForwarder
     ) {
@@ -42,30 +42,31 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
         self.forwarder = forwarder
     }
 
-    func readiness() async -> HealthVerdict {
+    func readiness() async -> HealthStatus {
         let leader = try? await eventLoop.submit { self.quorum.view().leader }.get()
         guard leader != nil else {
-            return .bad(
+            return .unhealthy(
                 reason:
                     "this controller knows of no metadata quorum leader; see `millrace quorum status`"
             )
         }
-        return .good
+        return .healthy
     }
 
-    func safetyOfStop() async -> HealthVerdict {
+    func safetyOfStop() async -> HealthStatus {
         do {
             let known = try await eventLoop.submit { self.quorum.describe() }.get()
-            var answer = WireDescribeQuorumResponse(known)
+            var response = WireDescribeQuorumResponse(known)
             if known.leading == nil {
-                answer = try await forwarder.call(
+                response = try await forwarder.call(
                     MethodPath.describeQuorum, WireDescribeQuorumRequest(),
-                    timeout: Self.patience)
+                    timeout: Self.timeout)
             }
             return Self.safetyOfStop(
-                of: configuration.nodeID, in: answer, maxSilence: configuration.quorumFetchTimeout)
+                of: configuration.nodeID, in: response, maxSilence: configuration.quorumFetchTimeout
+            )
         } catch {
-            return .bad(
+            return .unhealthy(
                 reason: "failed to get the quorum's status from its leader: \(error)")
         }
     }
@@ -73,9 +74,9 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
     /// Returns whether a caught-up majority of voters would remain; a voter that is refetching its log cannot vote.
     static func safetyOfStop(
         of controller: NodeID, in quorum: WireDescribeQuorumResponse, maxSilence: Duration
-    ) -> HealthVerdict {
+    ) -> HealthStatus {
         let voters = quorum.voters
-        guard voters.contains(where: { $0.id == controller.rawValue }) else { return .good }
+        guard voters.contains(where: { $0.id == controller.rawValue }) else { return .healthy }
         // The leader's own entry holds the current time on the leader's clock, which all these timestamps use.
         let now = voters.filter(\.hasLastFetchTimestamp).map(\.lastFetchTimestamp).max() ?? 0
         let others = voters.filter { voter in
@@ -84,14 +85,14 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
         }
         let majority = voters.count / 2 + 1
         guard others.count >= majority else {
-            return .bad(
+            return .unhealthy(
                 reason: "without controller \(controller) the quorum would have \(others.count) of "
                     + "\(voters.count) voters, and needs \(majority) of them; "
                     + (voters.count < 3
                         ? "add voters with `millrace quorum add-voter`"
                         : "start the other controllers first, or wait for them to catch up"))
         }
-        return .good
+        return .healthy
     }
 
     // MARK: Metrics
@@ -139,15 +140,15 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
             // A new leader has had no contact with the failed leader that it replaced.
             if let time = voter.lastFetchTimestamp ?? since {
                 samples.add(
-                    NodeMetrics.voterSilence, Duration.milliseconds(max(0, now - time)), labels)
+                    NodeMetrics.voterLastContact, Duration.milliseconds(max(0, now - time)), labels)
             }
         }
     }
 
     private func add(_ image: MetadataImage, to samples: inout MetricSamples) {
-        let serving = image.brokers.values.count { !$0.fenced }
-        samples.add(NodeMetrics.brokers, serving, [("state", "active")])
-        samples.add(NodeMetrics.brokers, image.brokers.count - serving, [("state", "fenced")])
+        let active = image.brokers.values.count { !$0.fenced }
+        samples.add(NodeMetrics.brokers, active, [("state", "active")])
+        samples.add(NodeMetrics.brokers, image.brokers.count - active, [("state", "fenced")])
         let health = ClusterHealth(image)
         samples.add(NodeMetrics.partitions, health.partitions)
         samples.add(NodeMetrics.underReplicated, health.underReplicated)
@@ -158,7 +159,7 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
 
 extension MetricsRegistry {
     /// Creates the counters, so that Prometheus sees the first election as a change from 0.
-    func beginCountingElections() {
+    func registerElectionCounters() {
         for reason in ElectionReason.allCases {
             _ = counter(NodeMetrics.elections, [("reason", "\(reason)")])
         }

@@ -31,12 +31,12 @@ final class GroupLags: Sendable {
     private let groups: GroupService
     private let partitions: PartitionService
     private let eventLoop: any EventLoop
-    private let names: MeasuredNames
+    private let names: MetricLabelLimiter
     // A lock, because scrapes may be concurrent.
     private let state = Mutex(State())
 
-    private static let lifetime = Duration.seconds(10)
-    private static let patience = TimeAmount.seconds(5)
+    private static let cacheLifetime = Duration.seconds(10)
+    private static let timeout = TimeAmount.seconds(5)
     private static let maxPartitions = 50_000
 
     /// - Parameter maxGroups: the number of groups with their own label; the rest are aggregated.
@@ -47,12 +47,13 @@ final class GroupLags: Sendable {
         self.groups = groups
         self.partitions = partitions
         self.eventLoop = eventLoop
-        names = MeasuredNames(limit: maxGroups)
+        names = MetricLabelLimiter(limit: maxGroups)
     }
 
     func current() async -> [Subject: Lag] {
         let (known, isDue) = state.withLock { state in
-            let isFresh = state.measuredAt.map { SystemClock.now - $0 < Self.lifetime } ?? false
+            let isFresh =
+                state.measuredAt.map { SystemClock.now - $0 < Self.cacheLifetime } ?? false
             let isDue = !isFresh && !state.isMeasuring
             if isDue { state.isMeasuring = true }
             return (state.lags, isDue)
@@ -69,7 +70,7 @@ final class GroupLags: Sendable {
         for start in stride(from: 0, to: all.count, by: GroupPosition.batchSize) {
             let some = all[start...].prefix(GroupPosition.batchSize)
             let requests = GroupPosition.requests(for: some.map(\.position))
-            let responses = try? await ask {
+            let responses = try? await perform {
                 [partitions] (call: ServiceCall<[Result<OffsetOutcome, Failure>]>) in
                 partitions.performAll(requests, call)
             }
@@ -96,17 +97,17 @@ final class GroupLags: Sendable {
         let image = groups.metadata.current
         for (number, leader) in groups.leaders.enumerated() where leader == groups.local {
             guard let partition = groups.coordinators[Int32(number)] else { continue }
-            let room = Self.maxPartitions - positions.count
-            let found = try? await ask { (call: ServiceCall<[Position]>) in
+            let remaining = Self.maxPartitions - positions.count
+            let found = try? await perform { (call: ServiceCall<[Position]>) in
                 partition.read(call) { coordinator in
                     var found: [Position] = []
-                    for summary in coordinator.summaries where found.count < room {
+                    for summary in coordinator.summaries where found.count < remaining {
                         guard let group = coordinator.describe(summary.group) else { continue }
                         found += GroupPosition.all(
                             of: group, committed: coordinator.offsets(of: summary.group), in: image
                         ).map { (summary.group, $0) }
                     }
-                    return Array(found.prefix(room))
+                    return Array(found.prefix(remaining))
                 }
             }
             positions += found ?? []
@@ -115,16 +116,16 @@ final class GroupLags: Sendable {
     }
 
     /// Calls a service with forwarding to partition leaders enabled.
-    private func ask<Answer: Sendable>(
-        _ body: @escaping @Sendable (ServiceCall<Answer>) -> Void
-    ) async throws -> Answer {
+    private func perform<Response: Sendable>(
+        _ body: @escaping @Sendable (ServiceCall<Response>) -> Void
+    ) async throws -> Response {
         try await withCheckedThrowingContinuation { continuation in
             eventLoop.execute { [self] in
-                let call = ServiceCall<Answer>(
-                    from: .node(self), on: eventLoop, deadline: eventLoop.now + Self.patience,
-                    mayBePassedOn: true
+                let call = ServiceCall<Response>(
+                    from: .node(self), on: eventLoop, deadline: eventLoop.now + Self.timeout,
+                    mayBeForwarded: true
                 ) { continuation.resume(with: $0) }
-                eventLoop.scheduleTask(in: Self.patience) {
+                eventLoop.scheduleTask(in: Self.timeout) {
                     call.fail(Failure(.requestTimedOut, "the request timed out"))
                 }
                 body(call)

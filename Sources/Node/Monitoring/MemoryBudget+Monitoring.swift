@@ -1,5 +1,4 @@
 import Configuration
-import Essentials
 import NodeCore
 import Network
 import Telemetry
@@ -28,10 +27,10 @@ extension MemoryBudget {
             guard !pool.isOptional else { continue }
             samples.add(NodeMetrics.poolExhaustedTime, usage.exhaustedTime, labels)
             samples.add(NodeMetrics.poolEvictions, usage.evictions, labels)
-            samples.add(NodeMetrics.poolRefusals, usage.refusals, labels)
+            samples.add(NodeMetrics.poolRejections, usage.refusals, labels)
         }
         samples.add(NodeMetrics.requestMemory, usage(of: .requests).bytes)
-        samples.add(NodeMetrics.answerMemory, usage(of: .responses).bytes)
+        samples.add(NodeMetrics.responseMemory, usage(of: .responses).bytes)
     }
 
     /// Returns freed memory to the system after each overload, until the task is cancelled.

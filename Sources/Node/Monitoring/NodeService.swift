@@ -17,10 +17,10 @@ struct NodeService: Sendable {
     let metadata: BrokerMetadata
     let replicas: ReplicaManager
     let load: LoadReporter
-    let measures: NodeMeasures
+    let measures: NodeMetricsCollector
     let checks: BrokerChecks
     let lifecycle: BrokerLifecycle
-    let queues: QueueRegistry
+    let shareGroups: ShareGroupRegistry
     let authorizer: Authorizer
     /// This broker's view of the quorum.
     let quorum: @Sendable () async throws -> QuorumView
@@ -42,13 +42,13 @@ struct NodeService: Sendable {
     }
 
     /// Whether `broker` is safe to stop, judging by this broker's metadata and the last readiness that it received.
-    func safetyOfStop(of broker: NodeID) -> HealthVerdict {
+    func safetyOfStop(of broker: NodeID) -> HealthStatus {
         metadata.current.safetyOfStop(of: broker, ready: lifecycle.readiness?.readyBrokers)
     }
 
     private func disks() async throws -> [DiskDescription] {
-        let (rooms, forecasts) = try await replicas.controlLoop.submit { [load] in
-            (load.rooms, load.forecasts)
+        let (spaces, forecasts) = try await replicas.controlLoop.submit { [load] in
+            (load.diskSpace, load.forecasts)
         }.get()
         return replicas.disks.disks.map { disk in
             let path = disk.directory.path
@@ -56,29 +56,29 @@ struct NodeService: Sendable {
                 path: path,
                 error: disk.directory.health.failure.map { "\($0)" }
                     ?? (disk.isFull ? "it is full" : nil),
-                room: rooms[path], timeUntilFull: forecasts[path]?.timeUntilFull)
+                room: spaces[path], timeUntilFull: forecasts[path]?.timeUntilFull)
         } + replicas.disks.unusable.map { DiskDescription(path: $0.path, error: "\($0.reason)") }
     }
 
     /// The health findings that an operator must act on.
     private var problems: [String] {
-        let bad = replicas.disks.disks.compactMap { disk -> String? in
+        let diskFindings = replicas.disks.disks.compactMap { disk -> String? in
             let path = disk.directory.path
             if let finding = disk.failureFinding { return finding }
             return disk.isFull ? "log directory \(path) is full; free some space there" : nil
         }
         let strays = replicas.disks.strayCount
-        let setAside =
+        let strayFindings =
             strays == 0
             ? []
             : [
                 "\(strays) stray logs are quarantined; run `millrace topic restore` to list and restore them"
             ]
-        let limits = replicas.environment.limits.problems + measures.limitRefusals.problems
-        let findings = bad + limits
-        return findings + replicas.environment.unreadableLogs.findings + queues.problems
+        let limits = replicas.environment.limits.problems + measures.limitRejections.problems
+        let findings = diskFindings + limits
+        return findings + replicas.environment.unreadableLogs.findings + shareGroups.problems
             + replicas.disks.unusable.map { "log directory \($0.path) is unusable: \($0.reason)" }
-            + setAside + replicas.stalls + measures.problems
+            + strayFindings + replicas.stalls + measures.problems
     }
 
     private var notes: [HealthFinding] {

@@ -18,13 +18,13 @@ package struct AccessService: Sendable {
     package func explain(
         _ operation: String, on resource: (kind: String, name: String), user: String, host: String,
         for caller: Caller
-    ) throws(Failure) -> AccessPolicy.Verdict {
+    ) throws(Failure) -> AccessPolicy.Decision {
         try authorizer.require(.describeCluster, of: caller)
         guard let image = authorizer.image else { throw Authorizer.notReady }
         let kind = try AccessResource.Kind(name: resource.kind)
         return authorizer.policy.decide(
             try AccessOperation(name: operation),
-            AccessRule.Scope(AccessResource(kind, resource.name)), user: user, host: host, in: image
+            ACL.Scope(AccessResource(kind, resource.name)), user: user, host: host, in: image
         )
     }
 
@@ -35,9 +35,9 @@ package struct AccessService: Sendable {
         return usage.clients
     }
 
-    package func recentRefusals(for caller: Caller) throws(Failure) -> [AuditLog.Refusal] {
+    package func recentDenials(for caller: Caller) throws(Failure) -> [AuditLog.Denial] {
         try authorizer.require(.describeCluster, of: caller)
-        return authorizer.audit.recentRefusals
+        return authorizer.audit.recentDenials
     }
 
     /// Returns the operations that the caller may perform on the cluster.

@@ -54,7 +54,7 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
             calls.make(by: deadline, orServe: isDone, send: send) { result in
                 Self.run(on: loop) {
                     switch result {
-                    case .success(let answer): call.respond([answer])
+                    case .success(let response): call.respond([response])
                     case .failure(let error): call.fail(error)
                     }
                 }
@@ -85,19 +85,19 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
     ///
     /// - Parameter principal: the client that is charged for what the call creates.
     /// - Throws: `Failure`. Unless it is `isUnprocessed`, the call may have taken effect.
-    package func call<Request: Message & Sendable, Answer: Message & Sendable>(
-        _ path: String, _ request: Request, returning: Answer.Type = Answer.self,
+    package func call<Request: Message & Sendable, Response: Message & Sendable>(
+        _ path: String, _ request: Request, returning: Response.Type = Response.self,
         for principal: Principal? = nil, timeout: Duration
-    ) async throws -> Answer {
+    ) async throws -> Response {
         let body = try PayloadEncoding.protobuf.encode(request)
-        let answer = await withCheckedContinuation { continuation in
+        let response = await withCheckedContinuation { continuation in
             eventLoop.execute {
                 self.call(path, body, for: principal, timeout: timeout) {
                     continuation.resume(returning: $0)
                 }
             }
         }
-        return try PayloadEncoding.protobuf.decode(Answer.self, from: try answer.get())
+        return try PayloadEncoding.protobuf.decode(Response.self, from: try response.get())
     }
 
     // MARK: The connection
@@ -109,10 +109,10 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
         var headers = [(Self.header, "1")]
         if let trace { headers.append((TraceContext.header, trace.text)) }
         if let principal { headers.append(principal.forwardingHeader) }
-        return { [headers] controller, timeout, answered in
+        return { [headers] controller, timeout, completion in
             self.client(at: controller).unary(
                 path, [request], encoding: encoding, headers: headers, timeout: timeout,
-                completion: answered)
+                completion: completion)
         }
     }
 
@@ -127,10 +127,10 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
     }
 
     /// Fails the calls in flight to a replaced leader, whose process may be paused while its successor is ready.
-    package func leaderChanged(isHere: Bool = false) {
+    package func leaderChanged(isLocal: Bool = false) {
         guard let client else { return }
         // A resigning leader still responds where it can, so keep the connection until another leader is known.
-        guard isHere || calls.controller.map({ !client.isConnecting(to: $0) }) ?? false else {
+        guard isLocal || calls.controller.map({ !client.isConnecting(to: $0) }) ?? false else {
             return
         }
         self.client = nil

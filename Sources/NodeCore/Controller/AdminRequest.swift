@@ -19,7 +19,9 @@ extension Authorizer {
         guard let request = request as? WireAlterAccessRequest, !request.validateOnly else {
             return
         }
-        for change in request.changes { audit.asked(caller, for: "\(try AccessChange(change))") }
+        for change in request.changes {
+            audit.changeRequested(caller, for: "\(try AccessChange(change))")
+        }
         (caller.grants as? Grants)?.exemptBriefly()
     }
 }

@@ -10,7 +10,9 @@ package struct ClusterService: Sendable {
     private let forwarder: ActiveControllerForwarder
     private let authorizer: Authorizer
 
-    package init(metadata: BrokerMetadata, forwarder: ActiveControllerForwarder, authorizer: Authorizer) {
+    package init(
+        metadata: BrokerMetadata, forwarder: ActiveControllerForwarder, authorizer: Authorizer
+    ) {
         self.metadata = metadata
         self.forwarder = forwarder
         self.authorizer = authorizer
@@ -27,7 +29,9 @@ package struct ClusterService: Sendable {
     }
 
     /// Authorizes an operation that is served from this broker's metadata, and returns the image.
-    package func image(for operation: AdminOperation, of caller: Caller) throws(Failure) -> MetadataImage {
+    package func image(for operation: AdminOperation, of caller: Caller) throws(Failure)
+        -> MetadataImage
+    {
         try authorize(operation, of: caller)
         return metadata.current
     }

@@ -9,7 +9,7 @@ import SwiftProtobuf
 
 /// A broker's RPC client for the active controller.
 package struct ControllerClient: ControllerPeer {
-    private static let patience = Duration.seconds(5)
+    private static let defaultTimeout = Duration.seconds(5)
 
     package let forwarder: ActiveControllerForwarder
 
@@ -21,7 +21,7 @@ package struct ControllerClient: ControllerPeer {
         _ request: RegistrationRequest, timeout: Duration,
         completion: @escaping @Sendable (Result<RegistrationReply, Failure>) -> Void
     ) {
-        ask(
+        send(
             MethodPath.registerBroker, WireRegisterBrokerRequest(request), timeout: timeout,
             { (response: WireRegisterBrokerResponse) in RegistrationReply(response) },
             completion: completion)
@@ -31,26 +31,26 @@ package struct ControllerClient: ControllerPeer {
         _ request: HeartbeatRequest, timeout: Duration,
         completion: @escaping @Sendable (Result<HeartbeatReply, Failure>) -> Void
     ) {
-        ask(
+        send(
             MethodPath.heartbeat, WireHeartbeatRequest(request), timeout: timeout,
             { (response: WireHeartbeatResponse) in HeartbeatReply(response) },
             completion: completion)
     }
 
     /// Sends and completes on the control loop, without a task or a thread hop.
-    private func ask<Response: Message, Answer: Sendable>(
+    private func send<Response: Message, Output: Sendable>(
         _ path: String, _ request: some Message, timeout: Duration,
-        _ read: @escaping @Sendable (Response) -> Answer,
-        completion: @escaping @Sendable (Result<Answer, Failure>) -> Void
+        _ read: @escaping @Sendable (Response) -> Output,
+        completion: @escaping @Sendable (Result<Output, Failure>) -> Void
     ) {
         do throws(Failure) {
             let body = try PayloadEncoding.protobuf.encode(request)
-            forwarder.call(path, body, timeout: timeout) { answer in
+            forwarder.call(path, body, timeout: timeout) { result in
                 completion(
                     Result { () throws(Failure) in
                         read(
                             try PayloadEncoding.protobuf.decode(
-                                Response.self, from: try answer.get()))
+                                Response.self, from: try result.get()))
                     })
             }
         } catch {
@@ -63,24 +63,25 @@ package struct ControllerClient: ControllerPeer {
     ) async throws -> [TopicPartition: ISRProposalOutcome] {
         let response: WireAlterPartitionResponse = try await forwarder.call(
             MethodPath.alterPartition, WireAlterPartitionRequest(request),
-            timeout: Self.patience)
+            timeout: Self.defaultTimeout)
         return response.outcomes
     }
 
-    package func reportReplicas(_ report: ReplicaReport) async throws -> [ReplicaReportAnswer] {
+    package func reportReplicas(_ report: ReplicaReport) async throws -> [ReplicaReportResult] {
         let response: WireReportReplicasResponse = try await forwarder.call(
             MethodPath.reportReplicas, WireReportReplicasRequest(report),
-            timeout: Self.patience)
-        return response.answers
+            timeout: Self.defaultTimeout)
+        return response.results
     }
 
     /// Reports this broker's load on the control loop; the result is whether the controller needs a full report.
     package func reportLoad(
         _ report: LoadReport, completion: @escaping @Sendable (Result<Bool, Failure>) -> Void
     ) {
-        ask(
-            MethodPath.reportLoad, WireReportLoadRequest(report), timeout: Self.patience,
-            { (response: WireReportLoadResponse) in response.wantsAll }, completion: completion)
+        send(
+            MethodPath.reportLoad, WireReportLoadRequest(report), timeout: Self.defaultTimeout,
+            { (response: WireReportLoadResponse) in response.needsFullReport },
+            completion: completion)
     }
 
     /// Creates a topic through the public admin API.
@@ -100,7 +101,7 @@ package struct ControllerClient: ControllerPeer {
         request.replicationFactor = Int32(clamping: topic.replicationFactor)
         request.configs = topic.configs
         return try await forwarder.call(
-            MethodPath.createTopic, request, for: topic.owner, timeout: Self.patience)
+            MethodPath.createTopic, request, for: topic.owner, timeout: Self.defaultTimeout)
     }
 
     package func allocateProducerIDs(
@@ -109,10 +110,10 @@ package struct ControllerClient: ControllerPeer {
         var request = WireAllocateProducerIdsRequest()
         request.brokerID = broker.rawValue
         request.brokerEpoch = epoch.rawValue
-        let answer: WireAllocateProducerIdsResponse = try await forwarder.call(
-            MethodPath.allocateProducerIDs, request, timeout: Self.patience)
-        let first = max(0, answer.firstProducerID)
-        let (end, overflows) = first.addingReportingOverflow(Int64(max(0, answer.count)))
+        let response: WireAllocateProducerIdsResponse = try await forwarder.call(
+            MethodPath.allocateProducerIDs, request, timeout: Self.defaultTimeout)
+        let first = max(0, response.firstProducerID)
+        let (end, overflows) = first.addingReportingOverflow(Int64(max(0, response.count)))
         return first..<(overflows ? first : end)
     }
 }

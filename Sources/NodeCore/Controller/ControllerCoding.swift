@@ -36,7 +36,7 @@ extension RegistrationRequest {
             flushPolicy: FlushPolicy(rawValue: wire.flushPolicy),
             maxFeatureLevel: wire.maxFeatureLevel, minFeatureLevel: wire.minFeatureLevel)
         otherListeners = wire.otherListeners.compactMap { ListenerAddress($0) }
-        isDirectoryBehind = wire.isDirectoryBehind
+        isDirectoryBehind = wire.isDirectoryStale
     }
 }
 
@@ -54,7 +54,7 @@ extension WireRegisterBrokerRequest {
         offlineLogDirectoryIds = request.offlineDirectories.map { Data($0.bytes) }
         missingLogDirectories = Int32(clamping: request.missingDirectories)
         previousBrokerEpoch = request.previousEpoch.rawValue
-        isDirectoryBehind = request.isDirectoryBehind
+        isDirectoryStale = request.isDirectoryBehind
         flushPolicy = request.flushPolicy?.rawValue ?? ""
         minFeatureLevel = request.minFeatureLevel
         maxFeatureLevel = request.maxFeatureLevel
@@ -93,7 +93,7 @@ extension BrokerReport {
         self.init()
         for probe in wire.probes {
             probes[NodeID(probe.brokerID)] = Probe(
-                epoch: BrokerEpoch(probe.brokerEpoch), isReached: probe.isReached)
+                epoch: BrokerEpoch(probe.brokerEpoch), isReached: probe.isReachable)
         }
         wasReady = wire.wasReady
         hasStalledLoop = wire.hasStalledLoop_p
@@ -111,7 +111,7 @@ extension WireBrokerReport {
             var probe = Probe()
             probe.brokerID = id.rawValue
             probe.brokerEpoch = result.epoch.rawValue
-            probe.isReached = result.isReached
+            probe.isReachable = result.isReached
             return probe
         }
         wasReady = report.wasReady
@@ -267,7 +267,7 @@ extension ReplicaReport.State {
     init?(_ wire: WireReportReplicasRequest.State) {
         switch wire {
         case .offline: self = .offline
-        case .damaged: self = .damaged
+        case .corrupt: self = .corrupt
         case .online: self = .online
         case .full: self = .full
         case .unspecified, .UNRECOGNIZED: return nil
@@ -301,7 +301,7 @@ extension WireReportReplicasRequest.State {
         self =
             switch state {
             case .offline: .offline
-            case .damaged: .damaged
+            case .corrupt: .corrupt
             case .online: .online
             case .full: .full
             case nil: .unspecified
@@ -321,10 +321,10 @@ extension WireReportReplicasResponse {
         }
     }
 
-    var answers: [ReplicaReportAnswer] {
+    var results: [ReplicaReportResult] {
         replicas.compactMap { result in
             guard let topic = TopicID(bytes: result.topicID) else { return nil }
-            return ReplicaReportAnswer(
+            return ReplicaReportResult(
                 id: TopicPartition(topic: topic, partition: result.partition),
                 refusal: result.error.isEmpty
                     ? nil : ErrorCode(name: result.error) ?? .unknownServerError)

@@ -23,14 +23,14 @@ package protocol ControllerPeer: Sendable {
     ) async throws -> [TopicPartition: ISRProposalOutcome]
 
     /// Reports replicas that went offline or came online; the response may omit some of them.
-    func reportReplicas(_ report: ReplicaReport) async throws -> [ReplicaReportAnswer]
+    func reportReplicas(_ report: ReplicaReport) async throws -> [ReplicaReportResult]
 
     /// Allocates a block of producer ids that is never issued again.
     func allocateProducerIDs(broker: NodeID, epoch: BrokerEpoch) async throws -> Range<Int64>
 }
 
 /// The controller's response to the report on one replica.
-package struct ReplicaReportAnswer: Equatable, Sendable {
+package struct ReplicaReportResult: Equatable, Sendable {
     package var id: TopicPartition
     /// `nil` if the report was accepted.
     package var refusal: ErrorCode?

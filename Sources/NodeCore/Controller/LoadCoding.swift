@@ -2,7 +2,6 @@ import AdminProtos
 package import Controller
 package import Essentials
 import FoundationEssentials
-import Metadata
 package import PeerProtos
 
 // Protobuf conversions for load reports and descriptions.
@@ -22,9 +21,9 @@ extension LoadReport {
         }
         self.init(
             broker: NodeID(wire.brokerID), epoch: BrokerEpoch(wire.brokerEpoch),
-            isComplete: wire.isComplete,
+            isComplete: wire.isFullReport,
             disks: wire.disks.map { disk in
-                DiskRoom(
+                DiskSpace(
                     directory: DirectoryID(bytes: disk.directoryID) ?? .zero,
                     total: disk.totalBytes, free: disk.freeBytes)
             }, partitions: partitions)
@@ -36,12 +35,12 @@ extension WireReportLoadRequest {
         self.init()
         brokerID = report.broker.rawValue
         brokerEpoch = report.epoch.rawValue
-        isComplete = report.isComplete
-        disks = report.disks.map { room in
+        isFullReport = report.isComplete
+        disks = report.disks.map { space in
             var disk = Disk()
-            disk.directoryID = Data(room.directory.bytes)
-            disk.totalBytes = room.total
-            disk.freeBytes = room.free
+            disk.directoryID = Data(space.directory.bytes)
+            disk.totalBytes = space.total
+            disk.freeBytes = space.free
             return disk
         }
         partitions = report.partitions.map { partition in
@@ -66,8 +65,8 @@ extension WireDescribeLoadResponse {
             wire.rack = broker.rack ?? ""
             wire.leaders = Int32(clamping: broker.leaders)
             wire.replicas = Int32(clamping: broker.replicas)
-            guard let heardAt = broker.heardAt else { return wire }
-            wire.heardMs = max(0, (load.time - heardAt).milliseconds)
+            guard let reportedAt = broker.reportedAt else { return wire }
+            wire.reportAgeMs = max(0, (load.time - reportedAt).milliseconds)
             wire.bytes = broker.load.size
             wire.bytesIn = broker.load.bytesIn
             wire.bytesOut = broker.load.bytesOut
@@ -87,7 +86,7 @@ extension WireDescribeLoadResponse {
             wire.requests = partition.load.requests
             return wire
         }
-        balancing = load.balancing
+        balancerStatus = load.balancerStatus
     }
 }
 
@@ -96,13 +95,16 @@ package struct LoadDescription: Sendable {
     package var brokers: [BrokerLoad]
     /// Busiest first.
     package var partitions: [BusyPartition]
-    package var balancing: String
+    package var balancerStatus: String
     package var time: MonotonicTime
 
-    package init(brokers: [BrokerLoad], partitions: [BusyPartition], balancing: String, time: MonotonicTime) {
+    package init(
+        brokers: [BrokerLoad], partitions: [BusyPartition], balancerStatus: String,
+        time: MonotonicTime
+    ) {
         self.brokers = brokers
         self.partitions = partitions
-        self.balancing = balancing
+        self.balancerStatus = balancerStatus
         self.time = time
     }
 }

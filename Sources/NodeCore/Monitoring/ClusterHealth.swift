@@ -9,7 +9,7 @@ package struct ClusterHealth: Sendable, Equatable {
     package var underMinISR = 0
     package var offline = 0
     /// The partitions in any of these states, sorted by name.
-    package var troubled: [HealthSummary.Trouble] = []
+    package var unhealthyPartitions: [HealthSummary.UnhealthyPartition] = []
 
     /// Scans all partitions, which can take milliseconds; do not call it on an event loop.
     package init(_ image: MetadataImage) {
@@ -24,13 +24,13 @@ package struct ClusterHealth: Sendable, Equatable {
                 if state.isr.count < wanted { underReplicated += 1 }
                 if state.leader == nil { offline += 1 }
                 if state.isr.count < minimum { underMinISR += 1 }
-                troubled.append(
-                    HealthSummary.Trouble(
+                unhealthyPartitions.append(
+                    HealthSummary.UnhealthyPartition(
                         topic: topic.name, partition: Int32(clamping: number),
                         isOffline: state.leader == nil, isUnderMinISR: state.isr.count < minimum))
             }
         }
-        troubled.sort { ($0.topic, $0.partition) < ($1.topic, $1.partition) }
+        unhealthyPartitions.sort { ($0.topic, $0.partition) < ($1.topic, $1.partition) }
     }
 }
 
@@ -38,7 +38,9 @@ extension MetadataImage {
     /// Returns whether `broker` can stop without taking a partition below min ISR.
     ///
     /// - Parameter ready: the epochs of the ready brokers; `nil` to count all brokers.
-    package func safetyOfStop(of broker: NodeID, ready: [NodeID: BrokerEpoch]? = nil) -> HealthVerdict {
+    package func safetyOfStop(of broker: NodeID, ready: [NodeID: BrokerEpoch]? = nil)
+        -> HealthStatus
+    {
         var needed: [String] = []
         var awaited: Set<NodeID> = []
         for id in partitions(on: broker).sorted() {
@@ -54,15 +56,15 @@ extension MetadataImage {
             if state.isr.count - unready.count <= minimum { awaited.formUnion(unready) }
         }
         guard !needed.isEmpty else {
-            guard !awaited.isEmpty else { return .good }
+            guard !awaited.isEmpty else { return .healthy }
             let ids = awaited.sorted().map { "\($0)" }.joined(separator: ", ")
-            return .bad(
+            return .unhealthy(
                 reason:
                     "without broker \(broker), min.insync.replicas would depend on broker \(ids), "
                     + "which is not ready; wait until it is, and see its /readyz for the reason")
         }
         let shown = needed.prefix(3).joined(separator: ", ")
-        return .bad(
+        return .unhealthy(
             reason: "\(counted(needed.count, "partition")) "
                 + "(\(shown)\(needed.count > 3 ? ", ..." : "")) would have fewer in-sync replicas than "
                 + "min.insync.replicas without broker \(broker); wait for other replicas to catch up, or "

@@ -13,7 +13,7 @@ package struct HealthSummary: Sendable, Equatable {
         package var fencedHaveReplicas = false
         package var hasActiveBroker = true
         package var partitions = 0
-        package var troubled: [Trouble] = []
+        package var unhealthyPartitions: [UnhealthyPartition] = []
         /// The findings that nodes report, including informational notes.
         package var problems: [HealthFinding] = []
 
@@ -21,7 +21,7 @@ package struct HealthSummary: Sendable, Equatable {
     }
 
     /// An under-replicated or offline partition.
-    package struct Trouble: Sendable, Equatable {
+    package struct UnhealthyPartition: Sendable, Equatable {
         let topic: String
         let partition: Int32
         let isOffline: Bool
@@ -35,23 +35,23 @@ package struct HealthSummary: Sendable, Equatable {
         }
     }
 
-    package let sentence: String
+    package let message: String
     /// Whether no operator action is needed.
-    package let isGood: Bool
+    package let isHealthy: Bool
     /// All problems that nodes report; `message` includes at most one.
     package private(set) var problems: [String] = []
 
-    package init(sentence: String, isGood: Bool) {
-        self.sentence = sentence
-        self.isGood = isGood
+    package init(message: String, isHealthy: Bool) {
+        self.message = message
+        self.isHealthy = isHealthy
     }
 
     /// - Parameter listsProblems: whether the caller also shows `problems`, so that `message` need not refer to them.
     package init(_ facts: Facts, listsProblems: Bool = false) {
         let problems = facts.problems.filter { !$0.isNote }.map(\.text)
         let note = facts.problems.first(where: \.isNote).map { ". \($0.text)" } ?? ""
-        let (down, silentVoters, troubled) = (
-            facts.fencedBrokers, facts.silentVoters, facts.troubled
+        let (down, silentVoters, unhealthyPartitions) = (
+            facts.fencedBrokers, facts.silentVoters, facts.unhealthyPartitions
         )
         // Such a node is running, with a new disk or a stalled event loop, so "start it" would be wrong advice.
         func cause(ofAny nodes: [Int32]) -> String? {
@@ -61,53 +61,53 @@ package struct HealthSummary: Sendable, Equatable {
         }
         let (brokerCause, voterCause) = (cause(ofAny: down), cause(ofAny: silentVoters))
         let start = brokerCause ?? (down.isEmpty ? nil : "start \(Self.names("broker", down))")
-        let offline = troubled.filter(\.isOffline)
-        let refusing = troubled.filter(\.isUnderMinISR)
+        let offline = unhealthyPartitions.filter(\.isOffline)
+        let underMinISR = unhealthyPartitions.filter(\.isUnderMinISR)
         if !offline.isEmpty {
             self.init(
-                sentence: "\(Self.count(offline)) without a leader, and can't be read or written: "
+                message: "\(Self.count(offline)) without a leader, and can't be read or written: "
                     + (start ?? "see `millrace topic describe \(offline[0].topic)` for what to do"),
-                isGood: false)
-        } else if !refusing.isEmpty {
+                isHealthy: false)
+        } else if !underMinISR.isEmpty {
             self.init(
-                sentence:
-                    "\(Self.count(refusing)) below min.insync.replicas and rejecting acks=all writes: "
+                message:
+                    "\(Self.count(underMinISR)) below min.insync.replicas and rejecting acks=all writes: "
                     + (start
                         ?? "wait for the replicas to catch up; if they don't, see the brokers' logs"),
-                isGood: false)
+                isHealthy: false)
         } else if let cause = voterCause ?? brokerCause {
-            self.init(sentence: cause, isGood: false)
+            self.init(message: cause, isHealthy: false)
         } else if !facts.hasActiveBroker {
             self.init(
-                sentence: "No broker is active, so nothing can be read or written: "
-                    + (start ?? "start one with `millrace broker`"), isGood: false)
+                message: "No broker is active, so nothing can be read or written: "
+                    + (start ?? "start one with `millrace broker`"), isHealthy: false)
         } else if !silentVoters.isEmpty {
             self.init(
-                sentence:
+                message:
                     "\(Self.names("controller", silentVoters)) can't be reached, and the quorum may not "
                     + "survive the loss of another one: start \(silentVoters.count == 1 ? "it" : "them")",
-                isGood: false)
+                isHealthy: false)
         } else if let first = down.first {
             self.init(
-                sentence:
+                message:
                     "\(Self.names("broker", down)) \(down.count == 1 ? "is" : "are") down, but all partitions "
                     + "are available: start \(down.count == 1 ? "it" : "them"); if that is not possible, "
                     + (facts.fencedHaveReplicas
                         ? "add a broker if too few remain, and run `millrace partition reassign --drain \(first)`"
                         : "run `millrace cluster unregister \(first)`"),
-                isGood: false)
+                isHealthy: false)
         } else if let problem = problems.first {
             self.init(
-                sentence: problem
+                message: problem
                     + (problems.count > 1 && !listsProblems
                         ? " (and \(problems.count - 1) more: `millrace cluster health` lists them)"
                         : ""),
-                isGood: false)
-        } else if !troubled.isEmpty {
+                isHealthy: false)
+        } else if !unhealthyPartitions.isEmpty {
             self.init(
-                sentence:
-                    "\(Self.count(troubled)) catching up, and no action is needed: see `millrace topic"
-                    + " list --under-replicated`\(note)", isGood: true)
+                message:
+                    "\(Self.count(unhealthyPartitions)) catching up, and no action is needed: see `millrace topic"
+                    + " list --under-replicated`\(note)", isHealthy: true)
         } else {
             // H1: "All is well" only if nothing is down, unreachable or out of sync, as checked above.
             let partitions =
@@ -117,15 +117,15 @@ package struct HealthSummary: Sendable, Equatable {
                 default: "all \(facts.partitions) partitions in sync"
                 }
             self.init(
-                sentence:
+                message:
                     "All is well: \(counted(facts.controllers, "controller")), "
                     + "\(counted(facts.brokers, "broker")), and \(partitions)" + note,
-                isGood: true)
+                isHealthy: true)
         }
         self.problems = problems
     }
 
-    private static func count(_ partitions: [Trouble]) -> String {
+    private static func count(_ partitions: [UnhealthyPartition]) -> String {
         let first = partitions.prefix(3).map { "\($0.topic)-\($0.partition)" }.joined(
             separator: ", ")
         let more = partitions.count > 3 ? " ..." : ""

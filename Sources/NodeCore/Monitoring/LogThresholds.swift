@@ -21,20 +21,20 @@ package final class LogThresholds: Sendable {
     }
 
     /// Returns a component's level, or the default level for `nil`.
-    package func level(of part: LogLevels.Part?) -> Logger.Level {
-        let index = (packed.load(ordering: .relaxed) >> (Self.place(of: part) * Self.bits)) & 7
+    package func level(of component: LogLevels.Component?) -> Logger.Level {
+        let index = (packed.load(ordering: .relaxed) >> (Self.slot(of: component) * Self.bits)) & 7
         return Self.levels[Int(index)]
     }
 
     private static func pack(_ levels: LogLevels) -> UInt64 {
-        ([nil] + LogLevels.Part.allCases).reduce(0) { packed, part in
-            let level = LogLevels.Level.allCases.firstIndex(of: levels[part]) ?? 0
-            return packed | UInt64(level) << (place(of: part) * bits)
+        ([nil] + LogLevels.Component.allCases).reduce(0) { packed, component in
+            let level = LogLevels.Level.allCases.firstIndex(of: levels[component]) ?? 0
+            return packed | UInt64(level) << (slot(of: component) * bits)
         }
     }
 
-    private static func place(of part: LogLevels.Part?) -> Int {
-        switch part {
+    private static func slot(of component: LogLevels.Component?) -> Int {
+        switch component {
         case nil: 0
         case .connections?: 1
         case .calls?: 2
@@ -49,12 +49,12 @@ package final class LogThresholds: Sendable {
 
 extension Logger {
     /// The metadata key for the component that logged a message.
-    package static let partKey = "part"
+    package static let componentKey = "part"
 
     /// Returns this logger for a component, which may have its own level.
-    package func of(_ part: LogLevels.Part) -> Logger {
+    package func of(_ component: LogLevels.Component) -> Logger {
         var logger = self
-        logger[metadataKey: Self.partKey] = "\(part.rawValue)"
+        logger[metadataKey: Self.componentKey] = "\(component.rawValue)"
         return logger
     }
 }

@@ -10,7 +10,8 @@ package enum NodeMetrics {
         "process_cpu_seconds_total", "User and system CPU time spent in seconds.")
     package static let residentMemory = Metric.gauge(
         "process_resident_memory_bytes", "Resident memory size in bytes.")
-    package static let openFiles = Metric.gauge("process_open_fds", "Number of open file descriptors.")
+    package static let openFiles = Metric.gauge(
+        "process_open_fds", "Number of open file descriptors.")
     package static let maxFiles = Metric.gauge(
         "process_max_fds", "Maximum number of open file descriptors.")
     package static let startTime = Metric.gauge(
@@ -38,7 +39,7 @@ package enum NodeMetrics {
     package static let voterLag = Metric.gauge(
         "millrace_quorum_voter_lag_records",
         "Metadata records by which a voter lags behind the quorum leader.")
-    package static let voterSilence = Metric.gauge(
+    package static let voterLastContact = Metric.gauge(
         "millrace_quorum_voter_last_contact_seconds",
         "Time since the quorum leader last had contact with a voter.")
     package static let voters = Metric.gauge(
@@ -77,9 +78,9 @@ package enum NodeMetrics {
     package static let followerLagTime = Metric.gauge(
         "millrace_follower_lag_seconds",
         "Maximum time since a follower last caught up, over the partitions that this broker leads.")
-    package static let waitingWrites = Metric.gauge(
+    package static let pendingProduceRequests = Metric.gauge(
         "millrace_pending_produce_requests", "Partition writes waiting for replication or fsync.")
-    package static let waitingFetches = Metric.gauge(
+    package static let pendingFetchRequests = Metric.gauge(
         "millrace_pending_fetch_requests", "Fetches waiting for new records.")
     package static let topicSize = Metric.gauge(
         "millrace_topic_size_bytes", "Total size of a topic's partitions that this broker leads.")
@@ -126,13 +127,13 @@ package enum NodeMetrics {
         "Time for which a memory pool has been exhausted; 0 if it is not.")
     package static let poolEvictions = Metric.counter(
         "millrace_memory_pool_evictions_total", "Connections closed to free memory.")
-    package static let poolRefusals = Metric.counter(
+    package static let poolRejections = Metric.counter(
         "millrace_memory_pool_rejections_total", "Requests rejected for lack of memory.")
 
     package static let requestMemory = Metric.gauge(
         "millrace_request_memory_bytes",
         "Memory held by in-flight requests, limited by queued.max.request.bytes.")
-    package static let answerMemory = Metric.gauge(
+    package static let responseMemory = Metric.gauge(
         "millrace_response_memory_bytes",
         "Memory held by unsent responses, limited by queued.max.response.bytes.")
 
@@ -143,7 +144,7 @@ package enum NodeMetrics {
         "Estimated memory for groups, transactions and producer state, by kind.")
     package static let clientStateLimit = Metric.gauge(
         "millrace_client_state_limit_bytes", "Limit on millrace_client_state_bytes, by kind.")
-    static let limitRefusals = Metric.counter(
+    static let limitRejections = Metric.counter(
         "millrace_limit_rejections_total",
         "Requests rejected because they would exceed a limit on client state, by setting.")
     package static let loopDelay = Metric.gauge(
@@ -156,7 +157,7 @@ package enum NodeMetrics {
         "millrace_log_directory_size_bytes", "Size of a log directory's file system.")
     package static let directoryFree = Metric.gauge(
         "millrace_log_directory_free_bytes", "Free space in a log directory's file system.")
-    package static let directoryFullIn = Metric.gauge(
+    package static let directoryTimeToFull = Metric.gauge(
         "millrace_log_directory_time_to_full_seconds",
         "Estimated time until a log directory is full, at the last hour's rate; +Inf if it is not filling."
     )

@@ -40,7 +40,7 @@ extension WireQuorumReplica {
     }
 }
 
-extension WireQuorumView {
+extension WireQuorumStatus {
     package init(_ view: QuorumView) {
         self.init()
         state = view.state
@@ -50,12 +50,12 @@ extension WireQuorumView {
         logEndOffset = view.logEndOffset.rawValue
         directoryID = view.directory.description
         voters = view.voters.map { known in
-            var wire = WireKnownVoter()
+            var wire = WireVoterStatus()
             wire.id = known.voter.id.rawValue
             wire.directoryID = known.voter.directory?.description ?? ""
             wire.host = known.voter.host
             wire.port = Int32(clamping: known.voter.port)
-            if let silence = known.silence { wire.heardMs = silence.milliseconds }
+            if let silence = known.timeSinceContact { wire.lastContactMs = silence.milliseconds }
             return wire
         }
     }

@@ -1,9 +1,7 @@
 import Configuration
 import Essentials
 import FoundationEssentials
-import NIOCore
 import PeerProtos
-import Quorum
 import Raft
 
 // Conversions between Raft messages and their wire format, Protocols/millrace/internal/v1/raft.proto.
@@ -31,7 +29,7 @@ extension VoteRequest {
             epoch: LeaderEpoch(wire.candidateEpoch), lastEpoch: LeaderEpoch(wire.lastEpoch),
             endOffset: Offset(wire.lastEpochEndOffset), isPreVote: wire.preVote,
             voter: ReplicaKey(id: wire.voterID, directory: wire.voterDirectoryID),
-            hasPast: wire.hasKnowsPast ? wire.knowsPast : nil)
+            isStateIntact: wire.hasIsStateIntact ? wire.isStateIntact : nil)
     }
 
     func wire(_ clusterID: String) -> WireVoteRequest {
@@ -45,7 +43,7 @@ extension VoteRequest {
         wire.preVote = isPreVote
         wire.voterID = voter.id.rawValue
         wire.voterDirectoryID = voter.wireDirectory
-        if let hasPast { wire.knowsPast = hasPast }
+        if let isStateIntact { wire.isStateIntact = isStateIntact }
         return wire
     }
 }
@@ -54,7 +52,8 @@ extension VoteResponse {
     init(_ wire: WireVoteResponse) {
         self.init(
             epoch: LeaderEpoch(wire.epoch), leader: NodeID(wire: wire.leaderID),
-            isGranted: wire.granted, hasPast: wire.hasKnowsPast ? wire.knowsPast : nil,
+            isGranted: wire.granted,
+            isStateIntact: wire.hasIsStateIntact ? wire.isStateIntact : nil,
             logEnd: EpochEnd(
                 epoch: LeaderEpoch(wire.lastEpoch), endOffset: Offset(wire.lastEpochEndOffset)))
     }
@@ -64,7 +63,7 @@ extension VoteResponse {
         wire.epoch = epoch.rawValue
         wire.leaderID = leader?.rawValue ?? -1
         wire.granted = isGranted
-        if let hasPast { wire.knowsPast = hasPast }
+        if let isStateIntact { wire.isStateIntact = isStateIntact }
         wire.lastEpoch = logEnd.epoch.rawValue
         wire.lastEpochEndOffset = logEnd.endOffset.rawValue
         return wire
@@ -281,17 +280,17 @@ extension Endpoint {
 }
 
 /// A response that may include the current leader's endpoint.
-protocol NamesLeader {
+protocol HasLeaderEndpoint {
     var hasLeaderEndpoint: Bool { get }
     var leaderEndpoint: WireNodeEndpoint { get set }
 }
 
-extension NamesLeader {
-    var namedLeader: Endpoint? { hasLeaderEndpoint ? Endpoint(leaderEndpoint) : nil }
+extension HasLeaderEndpoint {
+    var knownLeaderEndpoint: Endpoint? { hasLeaderEndpoint ? Endpoint(leaderEndpoint) : nil }
 }
 
-extension WireVoteResponse: NamesLeader {}
-extension WireBeginQuorumEpochResponse: NamesLeader {}
-extension WireEndQuorumEpochResponse: NamesLeader {}
-extension WireFetchLogResponse: NamesLeader {}
-extension WireFetchSnapshotResponse: NamesLeader {}
+extension WireVoteResponse: HasLeaderEndpoint {}
+extension WireBeginQuorumEpochResponse: HasLeaderEndpoint {}
+extension WireEndQuorumEpochResponse: HasLeaderEndpoint {}
+extension WireFetchLogResponse: HasLeaderEndpoint {}
+extension WireFetchSnapshotResponse: HasLeaderEndpoint {}

@@ -45,24 +45,24 @@ package final class RaftPeers: QuorumPeers, @unchecked Sendable {
         let call = Call(client: client, timeout: timeout, completion: completion)
         switch request.content {
         case .raft(.vote(let vote)):
-            call.send(RaftPath.vote, vote.wire(clusterID)) { (answer: WireVoteResponse) in
+            call.send(RaftPath.vote, vote.wire(clusterID)) { (response: WireVoteResponse) in
                 PeerResponse(
-                    .raft(.vote(VoteResponse(answer))),
-                    leaderEndpoint: answer.namedLeader)
+                    .raft(.vote(VoteResponse(response))),
+                    leaderEndpoint: response.knownLeaderEndpoint)
             }
         case .raft(.beginQuorumEpoch(let begin)):
             var wire = begin.wire(clusterID)
             if let endpoint = request.leaderEndpoint { wire.leaderEndpoint = endpoint.wire }
-            call.send(RaftPath.begin, wire) { (answer: WireBeginQuorumEpochResponse) in
+            call.send(RaftPath.begin, wire) { (response: WireBeginQuorumEpochResponse) in
                 PeerResponse(
-                    .raft(.beginQuorumEpoch(EpochResponse(answer.epoch, answer.leaderID))),
-                    leaderEndpoint: answer.namedLeader)
+                    .raft(.beginQuorumEpoch(EpochResponse(response.epoch, response.leaderID))),
+                    leaderEndpoint: response.knownLeaderEndpoint)
             }
         case .raft(.endQuorumEpoch(let end)):
-            call.send(RaftPath.end, end.wire(clusterID)) { (answer: WireEndQuorumEpochResponse) in
+            call.send(RaftPath.end, end.wire(clusterID)) { (response: WireEndQuorumEpochResponse) in
                 PeerResponse(
-                    .raft(.endQuorumEpoch(EpochResponse(answer.epoch, answer.leaderID))),
-                    leaderEndpoint: answer.namedLeader)
+                    .raft(.endQuorumEpoch(EpochResponse(response.epoch, response.leaderID))),
+                    leaderEndpoint: response.knownLeaderEndpoint)
             }
         case .raft(.fetch(let fetch)):
             var wire = fetch.wire(clusterID, maxBytes: request.maxBytes)
@@ -70,19 +70,19 @@ package final class RaftPeers: QuorumPeers, @unchecked Sendable {
                 wire.minMetadataLevel = levels.lowerBound
                 wire.maxMetadataLevel = levels.upperBound
             }
-            call.send(RaftPath.fetch, wire) { (answer: WireFetchLogResponse) in
+            call.send(RaftPath.fetch, wire) { (response: WireFetchLogResponse) in
                 PeerResponse(
-                    .raft(.fetch(FetchResponse(answer))),
-                    bytes: ByteBuffer(bytes: answer.recordBatches),
-                    leaderEndpoint: answer.namedLeader)
+                    .raft(.fetch(FetchResponse(response))),
+                    bytes: ByteBuffer(bytes: response.recordBatches),
+                    leaderEndpoint: response.knownLeaderEndpoint)
             }
         case .raft(.fetchSnapshot(let fetch)):
             let wire = fetch.wire(clusterID, maxBytes: Int32(clamping: request.maxBytes))
-            call.send(RaftPath.fetchSnapshot, wire) { (answer: WireFetchSnapshotResponse) in
+            call.send(RaftPath.fetchSnapshot, wire) { (response: WireFetchSnapshotResponse) in
                 PeerResponse(
-                    .raft(.fetchSnapshot(FetchSnapshotResponse(answer))),
-                    bytes: ByteBuffer(bytes: answer.data),
-                    leaderEndpoint: answer.namedLeader)
+                    .raft(.fetchSnapshot(FetchSnapshotResponse(response))),
+                    bytes: ByteBuffer(bytes: response.data),
+                    leaderEndpoint: response.knownLeaderEndpoint)
             }
         case .updateVoter(let voter, let epoch):
             var wire = WireUpdateVoterRequest()
@@ -91,8 +91,8 @@ package final class RaftPeers: QuorumPeers, @unchecked Sendable {
             wire.voterID = voter.id.rawValue
             wire.voterDirectoryID = voter.key.wireDirectory
             wire.endpoint = Endpoint(host: voter.host, port: voter.port).wire
-            call.send(RaftPath.updateVoter, wire) { (answer: WireUpdateVoterResponse) in
-                PeerResponse(.updateVoter(EpochResponse(answer.leaderEpoch, answer.leaderID)))
+            call.send(RaftPath.updateVoter, wire) { (response: WireUpdateVoterResponse) in
+                PeerResponse(.updateVoter(EpochResponse(response.leaderEpoch, response.leaderID)))
             }
         }
     }
@@ -117,9 +117,9 @@ package final class RaftPeers: QuorumPeers, @unchecked Sendable {
         let timeout: Duration
         let completion: @Sendable (Result<PeerResponse, Failure>) -> Void
 
-        func send<Answer: Message>(
+        func send<Response: Message>(
             _ path: String, _ request: some Message,
-            read: @escaping @Sendable (Answer) -> PeerResponse
+            read: @escaping @Sendable (Response) -> PeerResponse
         ) {
             let body: ByteBuffer
             do throws(Failure) {
@@ -131,9 +131,9 @@ package final class RaftPeers: QuorumPeers, @unchecked Sendable {
                 completion(
                     result.flatMap { bytes in
                         do throws(Failure) {
-                            let answer = try PayloadEncoding.protobuf.decode(
-                                Answer.self, from: bytes)
-                            return .success(read(answer))
+                            let response = try PayloadEncoding.protobuf.decode(
+                                Response.self, from: bytes)
+                            return .success(read(response))
                         } catch {
                             return .failure(error)
                         }

@@ -34,7 +34,7 @@ package struct RaftService: Sendable {
     }
 
     package init(_ quorum: QuorumNode) {
-        self.init { quorum.receive($0, clusterID: $1, answer: $2) }
+        self.init { quorum.receive($0, clusterID: $1, completion: $2) }
     }
 
     package func register(in router: inout Router) {
@@ -82,9 +82,9 @@ package struct RaftService: Sendable {
                 let (clusterID, request) = read(try call.decode(Request.self))
                 receive(request, clusterID) { result in
                     if call.eventLoop.inEventLoop {
-                        call.answer(result)
+                        call.complete(result)
                     } else {
-                        call.eventLoop.execute { call.answer(result) }
+                        call.eventLoop.execute { call.complete(result) }
                     }
                 }
             } catch {
@@ -95,26 +95,26 @@ package struct RaftService: Sendable {
 }
 
 extension ServerCall {
-    fileprivate func answer(_ result: Result<PeerResponse, Failure>) {
+    fileprivate func complete(_ result: Result<PeerResponse, Failure>) {
         switch result {
-        case .success(let response): answer(response)
+        case .success(let response): sendPeerResponse(response)
         case .failure(let error): fail(error)
         }
     }
 
-    private func answer(_ response: PeerResponse) {
+    private func sendPeerResponse(_ response: PeerResponse) {
         switch response.content {
         case .raft(.vote(let vote)):
             respond(vote.wire, naming: response.leaderEndpoint)
-        case .raft(.beginQuorumEpoch(let standing)):
+        case .raft(.beginQuorumEpoch(let epochResponse)):
             var wire = WireBeginQuorumEpochResponse()
-            wire.epoch = standing.epoch.rawValue
-            wire.leaderID = NodeID.wire(standing.leader)
+            wire.epoch = epochResponse.epoch.rawValue
+            wire.leaderID = NodeID.wire(epochResponse.leader)
             respond(wire, naming: response.leaderEndpoint)
-        case .raft(.endQuorumEpoch(let standing)):
+        case .raft(.endQuorumEpoch(let epochResponse)):
             var wire = WireEndQuorumEpochResponse()
-            wire.epoch = standing.epoch.rawValue
-            wire.leaderID = NodeID.wire(standing.leader)
+            wire.epoch = epochResponse.epoch.rawValue
+            wire.leaderID = NodeID.wire(epochResponse.leader)
             respond(wire, naming: response.leaderEndpoint)
         case .raft(.fetch(let fetch)):
             var wire = fetch.wire
@@ -124,15 +124,15 @@ extension ServerCall {
             var wire = fetch.wire
             wire.data = Data(response.bytes.readableBytesView)
             respond(wire, naming: response.leaderEndpoint)
-        case .updateVoter(let standing):
+        case .updateVoter(let epochResponse):
             var wire = WireUpdateVoterResponse()
-            wire.leaderEpoch = standing.epoch.rawValue
-            wire.leaderID = NodeID.wire(standing.leader)
+            wire.leaderEpoch = epochResponse.epoch.rawValue
+            wire.leaderID = NodeID.wire(epochResponse.leader)
             respond(wire)
         }
     }
 
-    private func respond(_ wire: some Message & NamesLeader, naming leader: Endpoint?) {
+    private func respond(_ wire: some Message & HasLeaderEndpoint, naming leader: Endpoint?) {
         var wire = wire
         if let leader { wire.leaderEndpoint = leader.wire }
         respond(wire)

@@ -48,13 +48,13 @@ package final class AuditFile: Sendable {
     }
 
     /// Any client can cause failures, so they are limited per window: per principal and host, and in total.
-    static let maxFailuresOfSource = 1_000
+    static let maxFailuresPerSource = 1_000
     private static let maxFailures = 10_000
     private static let window = Duration.seconds(60)
     /// Longer than any administrative request stays open.
     private static let administratorPeriod = Duration.seconds(600)
     private static let maxQueuedBytes = 8 << 20
-    private static let keptFiles = 9
+    private static let maxRotatedFiles = 9
     private static let maxWriteTime = Duration.seconds(30)
 
     private let path: String
@@ -98,7 +98,7 @@ package final class AuditFile: Sendable {
     // MARK: Events
 
     /// Records that the caller was authorized to create, delete or alter a resource.
-    func noteAdministrator(_ caller: Caller) {
+    func recordAdministrator(_ caller: Caller) {
         let end = SystemClock.now + Self.administratorPeriod
         state.withLock { $0.administrators[caller.principal] = end }
     }
@@ -130,7 +130,7 @@ package final class AuditFile: Sendable {
                 isChanged
                 ? state.queue.count < Self.maxQueuedBytes
                 : state.queue.count < Self.maxQueuedBytes / 2 && state.total < Self.maxFailures
-                    && state.counts[source, default: 0] < Self.maxFailuresOfSource
+                    && state.counts[source, default: 0] < Self.maxFailuresPerSource
             if !isAdmitted {
                 state.dropped[event, default: 0] += 1
             } else if !isChanged {
@@ -233,7 +233,7 @@ package final class AuditFile: Sendable {
         if maxBytes > 0, lstat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG,
             status.st_size >= maxBytes, bytes.starts(with: #"{"time""#.utf8)
         {
-            for number in (1..<Self.keptFiles).reversed() {
+            for number in (1..<Self.maxRotatedFiles).reversed() {
                 rename("\(path).\(number)", "\(path).\(number + 1)")
             }
             guard rename(path, path + ".1") == 0 else { return "rotation failed: " + reason }

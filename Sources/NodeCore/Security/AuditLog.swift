@@ -9,7 +9,7 @@ import Synchronization
 /// `audit.log.file`, every failure and denial is also written to that file.
 package final class AuditLog: Sendable {
     /// A logged denial or authentication failure.
-    package struct Refusal: Sendable {
+    package struct Denial: Sendable {
         /// Milliseconds since the Unix epoch.
         package var timestamp: Int64
         package var caller: Caller
@@ -20,23 +20,23 @@ package final class AuditLog: Sendable {
     private struct Interval {
         var end = MonotonicTime.zero
         /// The reasons that were logged, by host.
-        var told: [String: Set<String>] = [:]
-        var leftOut = 0
+        var loggedReasons: [String: Set<String>] = [:]
+        var suppressed = 0
     }
 
     private static let interval = Duration.seconds(10)
     private static let maxHosts = 200
-    private static let maxLinesOfHost = 100
-    private static let maxKept = 100
+    private static let maxLinesPerHost = 100
+    private static let maxRecent = 100
     /// A reason may contain caller-supplied names of any length.
-    private static let maxKeptBytes = 2_000
+    private static let maxReasonBytes = 2_000
 
     /// `nil` unless `audit.log.file` is set.
     package let file: AuditFile?
     private let logger: Logger
     // A lock, because requests are denied on all event loops.
     private let current = Mutex(Interval())
-    private let kept = Mutex<[Refusal]>([])
+    private let recent = Mutex<[Denial]>([])
 
     init(logger: Logger, file: AuditFile? = nil) {
         self.logger = logger
@@ -44,7 +44,7 @@ package final class AuditLog: Sendable {
     }
 
     /// Reports a denial; `event` is "denied", or "would be denied" where ACLs are not enforced.
-    func refused(
+    func denied(
         _ caller: Caller, _ event: String, _ reason: String, operation: String? = nil,
         resource: AccessResource? = nil
     ) {
@@ -58,11 +58,11 @@ package final class AuditLog: Sendable {
     ///   - method: `password`, `token`, `certificate`, `node`, `tls` or `none`.
     ///   - user: the user name that the client claimed.
     package func authenticationFailed(
-        _ caller: Caller, by proof: String, as user: String? = nil, _ reason: String,
+        _ caller: Caller, by method: String, as user: String? = nil, _ reason: String,
         event: String = "authentication failed"
     ) {
         file?.write(.authentication, .failure, of: caller) {
-            ["method": proof, "user": user?.shortened, "reason": reason]
+            ["method": method, "user": user?.shortened, "reason": reason]
         }
         log(caller, event, reason)
     }
@@ -79,33 +79,33 @@ package final class AuditLog: Sendable {
 
     private func log(_ caller: Caller, _ event: String, _ reason: String) {
         let (now, host) = (SystemClock.now, caller.host)
-        let (isNew, leftOut) = current.withLock { current in
-            let leftOut = now >= current.end ? current.leftOut : 0
+        let (isNew, suppressed) = current.withLock { current in
+            let suppressed = now >= current.end ? current.suppressed : 0
             if now >= current.end { current = Interval(end: now + Self.interval) }
-            let hasRoom = current.told[host].map { $0.count < Self.maxLinesOfHost }
-            guard hasRoom ?? (current.told.count < Self.maxHosts) else {
-                current.leftOut += 1
-                return (false, leftOut)
+            let isBelowLimit = current.loggedReasons[host].map { $0.count < Self.maxLinesPerHost }
+            guard isBelowLimit ?? (current.loggedReasons.count < Self.maxHosts) else {
+                current.suppressed += 1
+                return (false, suppressed)
             }
-            return (current.told[host, default: []].insert(reason).inserted, leftOut)
+            return (current.loggedReasons[host, default: []].insert(reason).inserted, suppressed)
         }
-        if leftOut > 0 {
+        if suppressed > 0 {
             logger.warning(
                 "too many denials and authentication failures; some were not logged",
-                metadata: ["suppressed": "\(leftOut)"])
+                metadata: ["suppressed": "\(suppressed)"])
         }
         guard isNew else { return }
         logger.warning("\(event)", metadata: Self.fields(caller, "reason", reason))
-        let refusal = Refusal(
+        let denial = Denial(
             timestamp: SystemClock.unixMilliseconds, caller: caller, event: event,
-            reason: String(decoding: reason.utf8.prefix(Self.maxKeptBytes), as: UTF8.self))
-        kept.withLock { $0 = [refusal] + $0.prefix(Self.maxKept - 1) }
+            reason: String(decoding: reason.utf8.prefix(Self.maxReasonBytes), as: UTF8.self))
+        recent.withLock { $0 = [denial] + $0.prefix(Self.maxRecent - 1) }
     }
 
     /// The most recently logged denials, newest first.
-    var recentRefusals: [Refusal] { kept.withLock { $0 } }
+    var recentDenials: [Denial] { recent.withLock { $0 } }
 
-    func asked(_ caller: Caller, for change: String) {
+    func changeRequested(_ caller: Caller, for change: String) {
         logger.notice(
             "access control change requested", metadata: Self.fields(caller, "change", change))
     }
@@ -121,5 +121,7 @@ package final class AuditLog: Sendable {
 
 extension AccessResource {
     /// The resource's name in the audit log: `topic:orders` or `cluster`.
-    package var auditName: String { kind == .cluster ? kind.name : "\(kind.name):\(name.shortened)" }
+    package var auditName: String {
+        kind == .cluster ? kind.name : "\(kind.name):\(name.shortened)"
+    }
 }

@@ -3,7 +3,7 @@ package import Essentials
 /// Classifies callers and methods for the memory budget (X1, X2).
 extension Authenticator {
     package func isUnauthenticated(_ caller: Caller) -> Bool {
-        caller.proof == .unproved && mustSignIn(caller)
+        caller.authentication == .unauthenticated && requiresAuthentication(caller)
     }
 
     func isNodeMethod(_ path: String) -> Bool {

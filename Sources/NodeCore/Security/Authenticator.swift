@@ -15,7 +15,7 @@ package final class Authenticator: Sendable {
     }
 
     private struct State {
-        var budget = SignInBudget()
+        var budget = AuthenticationBudget()
         /// The fingerprint of each user's last verified password, so that PBKDF2 runs only once for it.
         var fingerprints: [Principal: [UInt8]] = [:]
         /// Keyed by fingerprint, so that repeating one wrong password consumes no budget.
@@ -26,7 +26,7 @@ package final class Authenticator: Sendable {
     private static let maxGuesses = 10_000
 
     /// `nil` if token authentication is disabled.
-    package let tokens: (rules: TokenRules, keys: SigningKeySource)?
+    package let tokens: (rules: TokenValidator, keys: SigningKeySource)?
     /// Whether nodes are distinguished from clients, by the cluster secret or by their certificates.
     package let knowsNodes: Bool
     private let authorizer: Authorizer
@@ -36,7 +36,7 @@ package final class Authenticator: Sendable {
     private let secretHashes: [[UInt8]]
     /// The fallback until the metadata has an `AccessImage.saltKey`.
     private let saltKey: [UInt8]
-    private let requiresNodeProof: Bool
+    private let requiresNodeAuthentication: Bool
     // A lock, because clients authenticate on all event loops.
     private let state = Mutex(State())
 
@@ -50,14 +50,15 @@ package final class Authenticator: Sendable {
         let secrets = try configuration.clusterSecretFile.map(ClusterSecrets.read) ?? []
         secretHashes = secrets.map { Digest.sha256.hash(Array($0.utf8)) }
         saltKey = secrets.first.map(ScramCredential.saltKey(fromSecret:)) ?? .random(count: 32)
-        knowsNodes = configuration.knowsNodes
-        requiresNodeProof = configuration.knowsNodes && configuration.requiresNodeProof
-        tokens = try configuration.tokenKeys.map { address in
+        knowsNodes = configuration.authenticatesNodes
+        requiresNodeAuthentication =
+            configuration.authenticatesNodes && configuration.requiresNodeAuthentication
+        tokens = try configuration.jwksLocation.map { address in
             (
-                TokenRules(
+                TokenValidator(
                     issuer: configuration.tokenIssuer, audiences: configuration.tokenAudiences,
                     userClaim: configuration.tokenUserClaim ?? "sub"),
-                try SigningKeySource(address, authorities: configuration.tokenKeysAuthorities)
+                try SigningKeySource(address, caFile: configuration.jwksCAFile)
             )
         }
     }
@@ -67,9 +68,9 @@ package final class Authenticator: Sendable {
     }
 
     /// Returns whether the caller must present a password or token before it is served.
-    package func mustSignIn(_ caller: Caller) -> Bool {
-        (caller.proof == .unproved || caller.proof == .certificate)
-            && securityProtocol(of: caller).requiresSignIn
+    package func requiresAuthentication(_ caller: Caller) -> Bool {
+        (caller.authentication == .unauthenticated || caller.authentication == .certificate)
+            && securityProtocol(of: caller).requiresSASL
     }
 
     // MARK: Authentication methods
@@ -84,37 +85,40 @@ package final class Authenticator: Sendable {
                 event: "principal mapping failed")
             return caller
         }
-        return caller.known(as: user, by: nodePrincipals.contains(user) ? .node : .certificate)
+        return caller.authenticated(
+            as: user, by: nodePrincipals.contains(user) ? .node : .certificate)
     }
 
     /// Authenticates a user by password.
     ///
     /// - Throws: a failure with `retryDelayMilliseconds` while the attempt is queued, as for SCRAM and tokens.
-    package func identify(_ caller: Caller, user: String, password: String) throws(Failure) -> Caller {
+    package func identify(_ caller: Caller, user: String, password: String) throws(Failure)
+        -> Caller
+    {
         guard user.isCheapToCompare else {
             throw audited(Self.wrongPassword(user), of: caller, by: "password", as: user)
         }
         let (image, principal) = (try users(), Principal(name: user))
-        let usual =
+        let defaultMechanism =
             image.credentialShapes.keys.map(\.mechanism).min { $0.rawValue < $1.rawValue }
             ?? .sha256
         // Computed for known users too, so that the response takes the same time.
-        let madeUp = ScramCredential.madeUp(for: user, usual, in: image, saltKey: saltKey)
+        let decoy = ScramCredential.decoy(for: user, defaultMechanism, in: image, saltKey: saltKey)
         let known = image.credentials[user]?.min { $0.key.rawValue < $1.key.rawValue }
-        let (mechanism, credential) = known ?? (usual, madeUp)
+        let (mechanism, credential) = known ?? (defaultMechanism, decoy)
         let fingerprint = credential.fingerprint(of: password, mechanism)
         return try audited(caller, by: "password", as: user) { () throws(Failure) in
             if try needsCheck(fingerprint, of: user, from: caller) {
                 try withinBudget(of: caller) { () throws(Failure) in
-                    let fits = credential.fits(password, mechanism)
+                    let matches = credential.matches(password, mechanism)
                     state.withLock { state in
-                        state.guesses[fingerprint] = fits ? nil : .wrong
-                        if fits { state.fingerprints[principal] = fingerprint }
+                        state.guesses[fingerprint] = matches ? nil : .wrong
+                        if matches { state.fingerprints[principal] = fingerprint }
                     }
-                    guard fits else { throw Self.wrongPassword(user) }
+                    guard matches else { throw Self.wrongPassword(user) }
                 }
             }
-            return caller.known(as: principal, by: .password(key: credential.storedKey))
+            return caller.authenticated(as: principal, by: .password(key: credential.storedKey))
         }
     }
 
@@ -128,11 +132,11 @@ package final class Authenticator: Sendable {
             let isCounted = state.guesses[fingerprint] == .counted(caller.connection)
             // X10: guesses are rate-limited. The correct password queues too, or the delay would reveal wrong ones.
             if !isCounted { try state.budget.admitGuess(at: payer, by: caller, now: now) }
-            if state.fingerprints[Principal(name: user)]?.equalsSecret(fingerprint) == true {
+            if state.fingerprints[Principal(name: user)]?.constantTimeEquals(fingerprint) == true {
                 return false
             }
             if !isCounted {
-                state.budget.guessed(user: payer, host: caller.host, now: now)
+                state.budget.chargeWrongPassword(user: payer, host: caller.host, now: now)
                 if state.guesses.count >= Self.maxGuesses { state.guesses = [:] }
                 state.guesses[fingerprint] = .counted(caller.connection)
             }
@@ -157,15 +161,17 @@ package final class Authenticator: Sendable {
             try state.withLock { state throws(Failure) in
                 try state.budget.admitGuess(at: payer, by: caller, now: now)
             }
-            guard let answer = challenge.answer(to: last) else {
-                state.withLock { $0.budget.guessed(user: payer, host: caller.host, now: now) }
+            guard let serverFinal = challenge.respond(to: last) else {
+                state.withLock {
+                    $0.budget.chargeWrongPassword(user: payer, host: caller.host, now: now)
+                }
                 throw Self.wrongPassword(challenge.user)
             }
-            let proof = Caller.Proof.password(key: challenge.credential.storedKey)
-            let known = caller.known(as: Principal(name: challenge.user), by: proof)
+            let proof = Caller.Authentication.password(key: challenge.credential.storedKey)
+            let known = caller.authenticated(as: Principal(name: challenge.user), by: proof)
             // The password may have changed since the challenge.
             guard isCurrent(known) else { throw Self.wrongPassword(challenge.user) }
-            return (known, answer)
+            return (known, serverFinal)
         }
     }
 
@@ -179,21 +185,23 @@ package final class Authenticator: Sendable {
         }
         let keys = try tokens.keys.current()
         let (start, now) = (SystemClock.now, SystemClock.unixMilliseconds)
-        let finding = state.withLock { $0.verifiedTokens.find(token, keys: keys, now: now) }
-        if case .good(let user, let end) = finding {
-            return caller.known(as: user, by: .token(end: end))
+        let lookup = state.withLock { $0.verifiedTokens.find(token, keys: keys, now: now) }
+        if case .valid(let user, let end) = lookup {
+            return caller.authenticated(as: user, by: .token(end: end))
         }
         do throws(Failure) {
             let (user, end) = try withinBudget(of: caller) { () throws(Failure) in
                 try tokens.rules.check(token, keys: keys, now: now)
             }
             state.withLock { $0.verifiedTokens.add(token, user: user, end: end, keys: keys) }
-            if finding == .signedOtherwise {
+            if lookup == .differentSignature {
                 // A client can derive any number of such signatures from one token, so they are charged as failures.
                 let (host, done) = (caller.host, SystemClock.now)
-                state.withLock { $0.budget.failed(after: done - start, host: host, now: done) }
+                state.withLock {
+                    $0.budget.chargeFailedCheck(after: done - start, host: host, now: done)
+                }
             }
-            return caller.known(as: user, by: .token(end: end))
+            return caller.authenticated(as: user, by: .token(end: end))
         } catch {
             // The issuer may have rotated its keys.
             tokens.keys.refreshSoon()
@@ -205,14 +213,14 @@ package final class Authenticator: Sendable {
         // During the rollout of a secret, some nodes send it to nodes that have none yet.
         if secretHashes.isEmpty { return caller }
         let hash = Digest.sha256.hash(Array(secret.utf8))
-        guard secretHashes.contains(where: { $0.equalsSecret(hash) }) else {
+        guard secretHashes.contains(where: { $0.constantTimeEquals(hash) }) else {
             throw audited(
                 Failure(
                     .saslAuthenticationFailed,
                     "the cluster secret matches none in this node's cluster.secret.file"),
                 of: caller, by: "node")
         }
-        return caller.known(as: .node, by: .node)
+        return caller.authenticated(as: .node, by: .node)
     }
 
     private func users() throws(Failure) -> AccessImage {
@@ -229,22 +237,22 @@ package final class Authenticator: Sendable {
 
     /// Reports a failure to the audit log, unless the attempt is only queued or this node is not ready.
     package func audited(
-        _ failure: Failure, of caller: Caller, by proof: String, as user: String? = nil
+        _ failure: Failure, of caller: Caller, by method: String, as user: String? = nil
     ) -> Failure {
         if failure.retryDelayMilliseconds == nil, failure.status != .unavailable {
-            audit.authenticationFailed(caller, by: proof, as: user, failure.message)
+            audit.authenticationFailed(caller, by: method, as: user, failure.message)
         }
         return failure
     }
 
     private func audited<Value>(
-        _ caller: Caller, by proof: String, as user: String? = nil,
+        _ caller: Caller, by method: String, as user: String? = nil,
         _ check: () throws(Failure) -> Value
     ) throws(Failure) -> Value {
         do {
             return try check()
         } catch {
-            throw audited(error, of: caller, by: proof, as: user)
+            throw audited(error, of: caller, by: method, as: user)
         }
     }
 
@@ -260,20 +268,20 @@ package final class Authenticator: Sendable {
             return try check()
         } catch {
             let now = SystemClock.now
-            state.withLock { $0.budget.failed(after: now - start, host: host, now: now) }
+            state.withLock { $0.budget.chargeFailedCheck(after: now - start, host: host, now: now) }
             throw error
         }
     }
 }
 
-extension Authenticator: CallerCheck {
+extension Authenticator: CallAuthenticator {
     func identify(_ caller: Caller, authorization: String) throws(Failure) -> Caller {
         let words = authorization.split(separator: " ", maxSplits: 1).map(String.init)
         let (scheme, value) = (words.first?.lowercased(), words.last ?? "")
         if scheme == "node" { return try identify(caller, secret: value) }
         guard securityProtocol(of: caller).usesTLS else {
             // With authorization off, the header may be meant for a proxy in front of this node.
-            if authorizer.mode == .off, !mustSignIn(caller) { return caller }
+            if authorizer.mode == .off, !requiresAuthentication(caller) { return caller }
             let failure = Failure(
                 .unsupportedSaslMechanism,
                 "passwords and tokens are accepted only over TLS; use a TLS listener")
@@ -295,8 +303,8 @@ extension Authenticator: CallerCheck {
     }
 
     package func isCurrent(_ caller: Caller) -> Bool {
-        switch caller.proof {
-        case .unproved, .certificate, .node: true
+        switch caller.authentication {
+        case .unauthenticated, .certificate, .node: true
         case .token(let end): SystemClock.unixMilliseconds < end
         case .password(let key):
             authorizer.image?.credentials[caller.principal.name]?.values
@@ -307,19 +315,19 @@ extension Authenticator: CallerCheck {
     func admit(_ caller: Caller, to path: String) throws(Failure) {
         guard !caller.isNode else { return }
         switch MethodAccess.of(path) {
-        case .anybody: return
+        case .anyone: return
         // X6: a method that `MethodAccess` does not list is restricted to nodes.
         case .nodes:
-            guard requiresNodeProof else { return }
+            guard requiresNodeAuthentication else { return }
             let failure = Failure(
                 .clusterAuthorizationFailed,
                 "\(path) is restricted to cluster nodes, which authenticate with cluster.secret.file or "
                     + "cluster.node.principals; \(caller.principal) is not a node")
-            authorizer.audit.refused(
+            authorizer.audit.denied(
                 caller, "denied", failure.message, operation: path, resource: .cluster)
             throw failure
         case .clients:
-            if mustSignIn(caller) {
+            if requiresAuthentication(caller) {
                 audit.credentialsMissing(caller, for: path)
                 throw Failure(
                     .saslAuthenticationFailed,

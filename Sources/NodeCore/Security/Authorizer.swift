@@ -20,10 +20,13 @@ package final class Authorizer: Sendable {
     private let changeCount = Atomic(0)
 
     /// The default configuration allows everything.
-    package init(_ configuration: NodeConfiguration = .defaults, logger: Logger = Logger(label: "access")) {
+    package init(
+        _ configuration: NodeConfiguration = .defaults, logger: Logger = Logger(label: "access")
+    ) {
         mode = configuration.authorization
         policy = AccessPolicy(
-            superUsers: configuration.superUsers, allowsUnprotected: configuration.allowsUnprotected
+            superUsers: configuration.superUsers,
+            allowsUnprotected: configuration.allowsEveryoneIfNoACLFound
         )
         audit = AuditLog(logger: logger.of(.audit), file: AuditFile(configuration))
     }
@@ -39,7 +42,7 @@ package final class Authorizer: Sendable {
     package var version: Int { changeCount.load(ordering: .acquiring) }
 
     /// Publishes the latest image; called on the control loop.
-    package func follow(_ image: AccessImage) {
+    package func update(_ image: AccessImage) {
         guard image != self.image else { return }
         published.withLock { $0 = image }
         if mode == .enforce { changeCount.add(1, ordering: .releasing) }
@@ -65,15 +68,16 @@ package final class Authorizer: Sendable {
         try require(.operation(operation, resource), isNamed: isNamed, of: caller)
     }
 
-    package func require(_ permission: Permission, isNamed: Bool, of caller: Caller) throws(Failure) {
+    package func require(_ permission: Permission, isNamed: Bool, of caller: Caller) throws(Failure)
+    {
         let version = version
         switch permission {
         case .operation(let operation, let resource):
             if mode != .off {
-                try check(operation, AccessRule.Scope(resource), isNamed: isNamed, of: caller)
+                try check(operation, ACL.Scope(resource), isNamed: isNamed, of: caller)
             }
             switch operation {
-            case .create, .delete, .alter, .alterConfigs: audit.file?.noteAdministrator(caller)
+            case .create, .delete, .alter, .alterConfigs: audit.file?.recordAdministrator(caller)
             default: break
             }
         case .subscription(let pattern):
@@ -99,9 +103,10 @@ package final class Authorizer: Sendable {
     }
 
     /// Checks a permission without logging a denial, for filtering lists.
-    package func allows(_ operation: AccessOperation, _ resource: AccessResource, to caller: Caller) -> Bool
+    package func allows(_ operation: AccessOperation, _ resource: AccessResource, to caller: Caller)
+        -> Bool
     {
-        mode != .enforce || rulesAllow(operation, resource, to: caller)
+        mode != .enforce || aclsAllow(operation, resource, to: caller)
     }
 
     /// Requires Create on the topic or on the cluster.
@@ -110,13 +115,15 @@ package final class Authorizer: Sendable {
     func requireCreation(ofTopic name: String, of caller: Caller) throws(Failure) {
         if InternalTopics.contains(name) { try require(.alter, .cluster, of: caller) }
         try require(
-            .create, rulesAllow(.create, .cluster, to: caller) ? .cluster : .topic(name), of: caller
+            .create, aclsAllow(.create, .cluster, to: caller) ? .cluster : .topic(name), of: caller
         )
     }
 
     /// Allows a producer ID to any caller that may write to some topic (KIP-679).
     package func requireProducerID(of caller: Caller) throws(Failure) {
-        if let image, image.rules.letsWrite(image.principals(of: caller.principal.name)) { return }
+        if let image, image.rules.allowsAnyWrite(image.principals(of: caller.principal.name)) {
+            return
+        }
         if !policy.allowsUnprotected { try require(.idempotentWrite, .cluster, of: caller) }
     }
 
@@ -126,7 +133,7 @@ package final class Authorizer: Sendable {
     private func check(pattern: String, of caller: Caller) throws(Failure) {
         let expression = try TopicPattern(pattern)
         let prefix = expression.commonPrefix
-        let scope = AccessRule.Scope(
+        let scope = ACL.Scope(
             .topic(prefix.isEmpty ? "*" : prefix), isPrefix: !prefix.isEmpty)
         try check(.describe, scope, isNamed: true, of: caller)
         guard !caller.isNode, let image else { return }
@@ -137,26 +144,26 @@ package final class Authorizer: Sendable {
         // X8: the error omits the topic's name, which the ACL hides.
         let denied =
             "\(caller.principal) may not describe all topics that '\(pattern.shortened)' can match"
-        try refuse(caller, .describe, scope.resource, denied, hiding, redacted: denied)
+        try deny(caller, .describe, scope.resource, denied, hiding, redacted: denied)
     }
 
     private func check(
-        _ operation: AccessOperation, _ scope: AccessRule.Scope, isNamed: Bool, of caller: Caller
+        _ operation: AccessOperation, _ scope: ACL.Scope, isNamed: Bool, of caller: Caller
     ) throws(Failure) {
-        guard let verdict = verdict(operation, scope, caller) else {
+        guard let result = decision(operation, scope, caller) else {
             if mode == .enforce { throw Self.notReady }
             return
         }
-        if verdict.allows { return }
+        if result.allows { return }
         let denied =
             "\(caller.principal) may not \(operation.name) \(scope.resource)"
             + (scope.isPrefix ? " and all names with that prefix" : "")
         let kind = scope.resource.kind
         // X8: the error names a resource only if the caller sent the name or may describe the resource.
         let isHidden =
-            !isNamed && kind != .cluster && !rulesAllow(.describe, scope.resource, to: caller)
-        try refuse(
-            caller, operation, scope.resource, denied, verdict,
+            !isNamed && kind != .cluster && !aclsAllow(.describe, scope.resource, to: caller)
+        try deny(
+            caller, operation, scope.resource, denied, result,
             redacted: isHidden
                 ? "\(caller.principal) may not \(operation.name) a \(kind.name) that this request involves"
                 : nil)
@@ -165,34 +172,35 @@ package final class Authorizer: Sendable {
     /// Reports a denial to the audit log, and throws it if ACLs are enforced.
     ///
     /// - Parameter redacted: the message for the caller if `denied` or the decision contains a hidden name.
-    private func refuse(
+    private func deny(
         _ caller: Caller, _ operation: AccessOperation, _ resource: AccessResource,
-        _ denied: String, _ verdict: AccessPolicy.Verdict, redacted: String? = nil
+        _ denied: String, _ decision: AccessPolicy.Decision, redacted: String? = nil
     ) throws(Failure) {
         // The audit log retains the caller beyond the end of the request.
         let caller = caller.withoutGrants
-        audit.refused(
-            caller, mode == .enforce ? "denied" : "would be denied", "\(denied): \(verdict.reason)",
+        audit.denied(
+            caller, mode == .enforce ? "denied" : "would be denied",
+            "\(denied): \(decision.reason)",
             operation: operation.name, resource: resource)
         guard mode == .enforce else { return }
         throw Failure(
             resource.kind.denial,
-            redacted == nil && rulesAllow(.describe, .cluster, to: caller)
-                ? "\(denied): \(verdict.reason)"
+            redacted == nil && aclsAllow(.describe, .cluster, to: caller)
+                ? "\(denied): \(decision.reason)"
                 : "\(redacted ?? denied); ask an operator to look up the missing ACL in the audit log"
         )
     }
 
-    private func rulesAllow(
+    private func aclsAllow(
         _ operation: AccessOperation, _ resource: AccessResource, to caller: Caller
     ) -> Bool {
-        verdict(operation, AccessRule.Scope(resource), caller)?.allows ?? false
+        decision(operation, ACL.Scope(resource), caller)?.allows ?? false
     }
 
     /// Returns `nil` until the ACLs are loaded.
-    private func verdict(
-        _ operation: AccessOperation, _ scope: AccessRule.Scope, _ caller: Caller
-    ) -> AccessPolicy.Verdict? {
+    private func decision(
+        _ operation: AccessOperation, _ scope: ACL.Scope, _ caller: Caller
+    ) -> AccessPolicy.Decision? {
         let user = caller.principal.name
         if caller.isNode || policy.superUsers.contains(user) { return .superUser }
         return image.map { policy.decide(operation, scope, user: user, host: caller.host, in: $0) }

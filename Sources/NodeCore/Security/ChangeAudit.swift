@@ -13,7 +13,10 @@ package struct ChangeAudit {
     /// The failure of the whole request.
     package var failure: Failure?
 
-    package init(file: AuditFile, caller: Caller, operation: String, isForwarded: Bool = false, failure: Failure? = nil) {
+    package init(
+        file: AuditFile, caller: Caller, operation: String, isForwarded: Bool = false,
+        failure: Failure? = nil
+    ) {
         self.file = file
         self.caller = caller
         self.operation = operation
@@ -21,7 +24,8 @@ package struct ChangeAudit {
         self.failure = failure
     }
 
-    package static let abandoned = Failure(.networkException, "the client disconnected before the response")
+    package static let abandoned = Failure(
+        .networkException, "the client disconnected before the response")
 
     /// - Parameters:
     ///   - resource: such as `topic:orders`; empty if the request was not decoded.

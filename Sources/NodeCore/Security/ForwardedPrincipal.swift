@@ -21,6 +21,7 @@ extension ServerCall {
         guard caller.isNode, let text = header(Principal.forwardingHeaderName),
             let name = Data(base64Encoded: text)
         else { return caller }
-        return caller.known(as: Principal(name: String(decoding: name, as: UTF8.self)), by: .node)
+        return caller.authenticated(
+            as: Principal(name: String(decoding: name, as: UTF8.self)), by: .node)
     }
 }

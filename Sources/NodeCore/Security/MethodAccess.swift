@@ -5,20 +5,20 @@ import Access
 /// The services check the permissions of clients.
 enum MethodAccess: Sendable {
     /// Includes unauthenticated clients.
-    case anybody
+    case anyone
     case nodes
     /// The service authorizes the request, which counts against this quota.
     case clients(QuotaKind)
 
     static func of(_ path: String) -> MethodAccess {
         // X6: an unlisted method is for nodes only, so a forgotten entry fails closed.
-        all[path] ?? (ConsolePages.contains(path) ? .anybody : .nodes)
+        all[path] ?? (ConsolePages.contains(path) ? .anyone : .nodes)
     }
 
     private static let all: [String: MethodAccess] = {
         var all: [String: MethodAccess] = [
-            "/grpc.health.v1.Health/Check": .anybody, "/healthz": .anybody, "/readyz": .anybody,
-            "/millrace.v1.Access/DescribeCaller": .anybody,
+            "/grpc.health.v1.Health/Check": .anyone, "/healthz": .anyone, "/readyz": .anyone,
+            "/millrace.v1.Access/DescribeCaller": .anyone,
             "/metrics": .clients(.requests), "/safe-to-stop": .clients(.requests),
         ]
         func add(_ service: String, _ quota: QuotaKind, _ methods: String...) {

@@ -27,7 +27,7 @@ package struct NodeSecurity: Sendable {
                 metadata: ["path": "\(path)"])
         }
         let role = TLSContext.Role.server(
-            asksForCertificate: configuration.clientCertificates != .unasked,
+            asksForCertificate: configuration.clientCertificates != .disabled,
             requiresCertificate: configuration.clientCertificates == .required)
         serverTLS =
             configuration.securityProtocols.values.contains(where: \.usesTLS)
@@ -57,7 +57,7 @@ extension TLSContext {
         _ role: Role, _ configuration: NodeConfiguration, logger: Logger? = nil
     ) throws(Failure) {
         try self.init(
-            role, authorities: configuration.tlsAuthorities,
+            role, caFile: configuration.tlsCAFile,
             certificate: configuration.tlsCertificate,
             key: configuration.tlsKey, logger: logger)
     }

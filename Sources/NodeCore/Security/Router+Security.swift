@@ -6,7 +6,7 @@ import RPC
 /// Interceptors, which apply to the handlers registered so far.
 extension Router {
     /// A call that would be throttled for longer is rejected, and the client retries.
-    private static let longestQuotaWait = Duration.seconds(10)
+    private static let maxQuotaWait = Duration.seconds(10)
 
     /// Attaches `Grants` to each call, so that it ends when its credential or a permission is revoked (X7).
     ///
@@ -21,12 +21,12 @@ extension Router {
     }
 
     /// Rejects cross-origin requests from browsers.
-    package mutating func refuseForeignPages(by origins: PageOrigins) {
+    package mutating func rejectCrossOriginRequests(by origins: OriginPolicy) {
         intercept { _, _, handler in
             { call in
                 // Browsers use HTTP/2 only over TLS, and do not send gRPC's content type cross-origin.
                 guard !call.isGRPC, let origin = call.header("origin"),
-                    let refusal = origins.refusal(
+                    let refusal = origins.rejection(
                         origin: origin, site: call.header("sec-fetch-site"),
                         authority: call.header(":authority") ?? call.header("host"))
                 else { return handler(call) }
@@ -38,15 +38,17 @@ extension Router {
     /// Meters the calls of clients and throttles them by their quotas.
     ///
     /// - Parameter authenticatesNodes: if `false`, the forwarded header is trusted from any caller.
-    package mutating func applyQuotas(_ usage: ClientUsage, knowsNodes: Bool) {
+    package mutating func applyQuotas(_ usage: ClientUsage, authenticatesNodes: Bool) {
         intercept { path, isStreaming, handler in
             let kind: QuotaKind
             switch MethodAccess.of(path) {
-            case .anybody, .nodes: return handler
+            case .anyone, .nodes: return handler
             case .clients(let quota): kind = quota
             }
             return { call in
-                if call.caller.isNode || !knowsNodes && call.isPassedOn { return handler(call) }
+                if call.caller.isNode || !authenticatesNodes && call.isForwarded {
+                    return handler(call)
+                }
                 Self.throttle(call, kind, isStreaming: isStreaming, usage, then: handler)
             }
         }
@@ -59,15 +61,15 @@ extension Router {
         let throttle = usage.throttle(kind, of: call.caller)
         if let throttle {
             // Unlike a timeout, a rejection gives the reason and shows that the call had no effect.
-            let left =
-                call.deadline.map { Duration($0 - call.eventLoop.now) / 2 } ?? longestQuotaWait
-            if throttle.wait > min(left, longestQuotaWait),
+            let remaining =
+                call.deadline.map { Duration($0 - call.eventLoop.now) / 2 } ?? maxQuotaWait
+            if throttle.wait > min(remaining, maxQuotaWait),
                 !isStreaming || throttle.quota.kind != kind
             {
                 return call.fail(
                     Failure(.throttlingQuotaExceeded, "this client has to wait \(throttle)"))
             }
-            call.throttleNote = "\(throttle)"
+            call.throttleDescription = "\(throttle)"
         }
         usage.count(kind, requestBytes: call.request.readableBytes, of: call.caller)
         let isThrottled = { usage.throttle(kind, of: call.caller) != nil }
@@ -86,5 +88,5 @@ extension Router {
 }
 
 extension ServerCall {
-    package var isPassedOn: Bool { header(BrokerPeers.passedOnHeader) != nil }
+    package var isForwarded: Bool { header(BrokerPeers.forwardedHeader) != nil }
 }

@@ -10,30 +10,30 @@ import Synchronization
 
 /// Loads the token issuer's signing keys (JWKS) from a file or URL, and keeps the last valid ones if a reload fails.
 package final class SigningKeySource: Sendable {
-    private enum Place {
+    private enum Location {
         case file(String)
         case web(Endpoint, target: String, TLSContext?)
     }
 
     private struct State {
         var keys: SigningKeys?
-        var lastTry: MonotonicTime?
+        var lastAttempt: MonotonicTime?
         var isUrgent = false
     }
 
-    private static let usualInterval = Duration.seconds(300)
-    private static let shortestInterval = Duration.seconds(5)
+    private static let refreshInterval = Duration.seconds(300)
+    private static let minRefreshInterval = Duration.seconds(5)
 
-    private let place: Place
+    private let location: Location
     // A lock, because tokens are checked on all event loops.
     private let state = Mutex(State())
 
     /// - Parameter caFile: the CA certificates for the issuer's endpoint; `nil` for the system's trust store.
-    init(_ address: String, authorities: String?) throws {
+    init(_ address: String, caFile: String?) throws {
         let url = URL(string: address)
         if address.hasPrefix("/") || url?.scheme == "file" {
             let path = url?.path(percentEncoded: false) ?? address
-            place = .file(path)
+            location = .file(path)
             let keys = try SigningKeys(json: Array(try readFile(path).utf8))
             state.withLock { $0.keys = keys }
             return
@@ -50,8 +50,8 @@ package final class SigningKeySource: Sendable {
         }
         let tls =
             url.scheme == "https"
-            ? try TLSContext(.client(protocol: "http/1.1"), authorities: authorities) : nil
-        place = .web(
+            ? try TLSContext(.client(protocol: "http/1.1"), caFile: caFile) : nil
+        location = .web(
             Endpoint(host: host, port: url.port ?? (tls == nil ? 80 : 443)),
             target: (url.path().isEmpty ? "/" : url.path()) + (url.query().map { "?" + $0 } ?? ""),
             tls)
@@ -72,22 +72,22 @@ package final class SigningKeySource: Sendable {
     /// Reloads the keys; a URL is fetched only when a refresh is due.
     package func refresh() async throws {
         let json: [UInt8]
-        switch place {
+        switch location {
         case .file(let path): json = Array(try readFile(path).utf8)
         case .web(let server, let target, let tls):
-            guard takeTurn() else { return }
+            guard startAttemptIfDue() else { return }
             json = try await Download.get(target, from: server, tls: tls)
         }
         let keys = try SigningKeys(json: json)
         state.withLock { ($0.keys, $0.isUrgent) = (keys, false) }
     }
 
-    private func takeTurn() -> Bool {
+    private func startAttemptIfDue() -> Bool {
         state.withLock { state in
             let interval =
-                state.isUrgent || state.keys == nil ? Self.shortestInterval : Self.usualInterval
-            if let last = state.lastTry, SystemClock.now - last < interval { return false }
-            state.lastTry = SystemClock.now
+                state.isUrgent || state.keys == nil ? Self.minRefreshInterval : Self.refreshInterval
+            if let last = state.lastAttempt, SystemClock.now - last < interval { return false }
+            state.lastAttempt = SystemClock.now
             return true
         }
     }
@@ -97,7 +97,7 @@ package final class SigningKeySource: Sendable {
 private final class Download: ChannelInboundHandler {
     typealias InboundIn = NIOHTTPClientResponseFull
 
-    private static let patience = TimeAmount.seconds(5)
+    private static let timeout = TimeAmount.seconds(5)
     private let body: EventLoopPromise<[UInt8]>
 
     private init(_ body: EventLoopPromise<[UInt8]>) { self.body = body }
@@ -106,10 +106,10 @@ private final class Download: ChannelInboundHandler {
         -> [UInt8]
     {
         let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-            .connectTimeout(patience).connect(host: server.host, port: server.port).get()
+            .connectTimeout(timeout).connect(host: server.host, port: server.port).get()
         defer { channel.close(promise: nil) }
         let body = channel.eventLoop.makePromise(of: [UInt8].self)
-        channel.eventLoop.scheduleTask(in: patience) {
+        channel.eventLoop.scheduleTask(in: timeout) {
             body.fail(
                 Failure(
                     .requestTimedOut,
@@ -141,12 +141,12 @@ private final class Download: ChannelInboundHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        let answer = unwrapInboundIn(data)
-        guard answer.head.status == .ok else {
+        let response = unwrapInboundIn(data)
+        guard response.head.status == .ok else {
             return body.fail(
-                Failure(.networkException, "unexpected HTTP status \(answer.head.status)"))
+                Failure(.networkException, "unexpected HTTP status \(response.head.status)"))
         }
-        body.succeed(Array((answer.body ?? ByteBuffer()).readableBytesView))
+        body.succeed(Array((response.body ?? ByteBuffer()).readableBytesView))
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { body.fail(error) }

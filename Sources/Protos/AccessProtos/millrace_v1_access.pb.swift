@@ -25,13 +25,13 @@ fileprivate nonisolated struct _GeneratedWithProtocGenSwiftVersion: SwiftProtobu
   typealias Version = _2
 }
 
-/// An entry of an access control list, as in Kafka.
-package nonisolated struct WireAccessRule: Sendable {
+/// An ACL entry together with the resource pattern that it applies to, as in Kafka.
+package nonisolated struct WireAclBinding: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// `User:alice`, `User:*` for everybody, or `Role:readers`.
+  /// `User:alice`, `User:*` for all users, or `Role:readers`.
   package var principal: String = String()
 
   /// The client's IP address; empty or `*` for any.
@@ -44,13 +44,13 @@ package nonisolated struct WireAccessRule: Sendable {
   /// topic, group, cluster or transactional-id.
   package var resourceType: String = String()
 
-  /// `*` for all of the type. The cluster needs no name.
+  /// `*` matches all resources of the type. The cluster resource needs no name.
   package var resourceName: String = String()
 
-  /// The rule holds for all names that begin with `resource_name`.
+  /// If true, the ACL matches all names that start with `resource_name`.
   package var prefix: Bool = false
 
-  /// A rule that denies goes before all that allow.
+  /// Deny ACLs take precedence over allow ACLs.
   package var deny: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -58,7 +58,7 @@ package nonisolated struct WireAccessRule: Sendable {
   package init() {}
 }
 
-/// What is kept of a password (RFC 5802, section 3).
+/// A SCRAM credential (RFC 5802, section 3).
 package nonisolated struct WireUserCredential: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -72,7 +72,7 @@ package nonisolated struct WireUserCredential: Sendable {
   /// 4096 to 16384; 0 removes the credential.
   package var iterations: Int32 = 0
 
-  /// These three are never in an answer.
+  /// `salt`, `stored_key` and `server_key` are never returned in a response.
   package var salt: Data = Data()
 
   package var storedKey: Data = Data()
@@ -84,7 +84,7 @@ package nonisolated struct WireUserCredential: Sendable {
   package init() {}
 }
 
-/// All roles of a user, who may as well be known by a certificate or a token.
+/// The complete list of a user's roles. The user may authenticate by password, certificate or token.
 package nonisolated struct WireUserRoles: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -99,13 +99,14 @@ package nonisolated struct WireUserRoles: Sendable {
   package init() {}
 }
 
-/// A limit that each broker keeps by itself.
+/// A rate limit, which each broker enforces independently.
 package nonisolated struct WireQuota: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// A name; `*` for each one that has no quota of its own; empty if it does not matter. Not both are empty.
+  /// `user` and `client_id` are each a name, `*` for the default that applies to names without their own quota, or empty
+  /// to match any. At least one of them must be set.
   package var user: String = String()
 
   package var clientID: String = String()
@@ -128,20 +129,20 @@ package nonisolated struct WireAccessChange: Sendable {
 
   package var kind: WireAccessChange.OneOf_Kind? = nil
 
-  package var addRule: WireAccessRule {
+  package var addAcl: WireAclBinding {
     get {
-      if case .addRule(let v)? = kind {return v}
-      return WireAccessRule()
+      if case .addAcl(let v)? = kind {return v}
+      return WireAclBinding()
     }
-    set {kind = .addRule(newValue)}
+    set {kind = .addAcl(newValue)}
   }
 
-  package var removeRule: WireAccessRule {
+  package var removeAcl: WireAclBinding {
     get {
-      if case .removeRule(let v)? = kind {return v}
-      return WireAccessRule()
+      if case .removeAcl(let v)? = kind {return v}
+      return WireAclBinding()
     }
-    set {kind = .removeRule(newValue)}
+    set {kind = .removeAcl(newValue)}
   }
 
   package var credential: WireUserCredential {
@@ -171,8 +172,8 @@ package nonisolated struct WireAccessChange: Sendable {
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package nonisolated enum OneOf_Kind: Equatable, Sendable {
-    case addRule(WireAccessRule)
-    case removeRule(WireAccessRule)
+    case addAcl(WireAclBinding)
+    case removeAcl(WireAclBinding)
     case credential(WireUserCredential)
     case roles(WireUserRoles)
     case quota(WireQuota)
@@ -221,7 +222,7 @@ package nonisolated struct WireDescribeAccessResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  package var rules: [WireAccessRule] = []
+  package var acls: [WireAclBinding] = []
 
   package var credentials: [WireUserCredential] = []
 
@@ -234,13 +235,13 @@ package nonisolated struct WireDescribeAccessResponse: Sendable {
   package init() {}
 }
 
-/// The fields are those of `AccessRule`.
+/// The fields have the same meaning as in `AclBinding`.
 package nonisolated struct WireExplainAccessRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Without `User:`.
+  /// The user name, without the `User:` prefix.
   package var user: String = String()
 
   package var host: String = String()
@@ -261,13 +262,13 @@ package nonisolated struct WireExplainAccessResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// What the rules say, whether they are enforced or not.
+  /// The result of evaluating the ACLs, whether or not they are enforced.
   package var allowed: Bool = false
 
-  /// A sentence; for a denial it has the command that would end it.
+  /// A human-readable explanation. For a denial, it includes the command that grants access.
   package var reason: String = String()
 
-  /// The broker's `authorization`: off, log or enforce.
+  /// The broker's `authorization` setting: off, log or enforce.
   package var authorization: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -294,7 +295,7 @@ package nonisolated struct WireDescribeUsageResponse: Sendable {
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
-  /// Sums that only grow, until the client has been silent for a minute or more.
+  /// Monotonic counters. They are reset after the client has been idle for a minute or more.
   package nonisolated struct Client: Sendable {
     // SwiftProtobuf.Message conformance is added in an extension below. See the
     // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -310,7 +311,7 @@ package nonisolated struct WireDescribeUsageResponse: Sendable {
 
     package var requests: Int64 = 0
 
-    /// The quota that holds the client back now, in words; empty if none does.
+    /// A description of the quota that is throttling the client; empty if it is not throttled.
     package var throttledBy: String = String()
 
     package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -336,7 +337,7 @@ package nonisolated struct WireDescribeDenialsResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// The newest first. A refusal that is repeated is there once for every ten seconds.
+  /// Newest first. A repeated denial appears at most once every ten seconds.
   package var denials: [WireDescribeDenialsResponse.Denial] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -346,7 +347,7 @@ package nonisolated struct WireDescribeDenialsResponse: Sendable {
     // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
     // methods supported on all messages.
 
-    /// Milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     package var timestamp: Int64 {
       get {_timestamp ?? 0}
       set {_timestamp = newValue}
@@ -356,7 +357,7 @@ package nonisolated struct WireDescribeDenialsResponse: Sendable {
     /// Clears the value of `timestamp`. Subsequent reads from it will return its default value.
     package mutating func clearTimestamp() {self._timestamp = nil}
 
-    /// Without `User:`.
+    /// The user name, without the `User:` prefix.
     package var user: String = String()
 
     package var host: String = String()
@@ -364,7 +365,7 @@ package nonisolated struct WireDescribeDenialsResponse: Sendable {
     /// "denied", "would be denied", "authentication failed", "principal mapping failed" or "TLS handshake failed".
     package var event: String = String()
 
-    /// A sentence; for a denial it has the command that would end it.
+    /// A human-readable explanation. For a denial, it includes the command that grants access.
     package var reason: String = String()
 
     package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -392,22 +393,23 @@ package nonisolated struct WireDescribeCallerResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Without `User:`; ANONYMOUS for a caller who has proved nothing.
+  /// The user name, without the `User:` prefix; ANONYMOUS for an unauthenticated caller.
   package var user: String = String()
 
-  /// By what the user is known: password, token, certificate or node; empty if by nothing.
-  package var proof: String = String()
+  /// How the caller authenticated: password, token, certificate or node. Empty if it is unauthenticated.
+  package var authenticatedBy: String = String()
 
-  /// The broker's `authorization`: off, log or enforce.
+  /// The broker's `authorization` setting: off, log or enforce.
   package var authorization: String = String()
 
-  /// This listener serves the caller nothing else before it has signed in.
-  package var mustSignIn: Bool = false
+  /// True if this listener rejects the caller's other requests until it authenticates.
+  package var authenticationRequired: Bool = false
 
-  /// What the `authorization` header may carry on this listener: password (Basic), token (Bearer). Both need TLS.
-  package var signIn: [String] = []
+  /// The credentials that this listener accepts in the `authorization` header: password (Basic) and token (Bearer). Both
+  /// require TLS.
+  package var authenticationMethods: [String] = []
 
-  /// What the caller may do to the cluster, by the names of `AccessRule.operation`.
+  /// The operations that the caller may perform on the cluster resource, named as in `AclBinding.operation`.
   package var clusterOperations: [String] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -419,8 +421,8 @@ package nonisolated struct WireDescribeCallerResponse: Sendable {
 
 fileprivate nonisolated let _protobuf_package = "millrace.v1"
 
-nonisolated extension WireAccessRule: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
-  package static let protoMessageName: String = _protobuf_package + ".AccessRule"
+nonisolated extension WireAclBinding: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".AclBinding"
   package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}principal\0\u{1}host\0\u{1}operation\0\u{3}resource_type\0\u{3}resource_name\0\u{1}prefix\0\u{1}deny\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
@@ -466,7 +468,7 @@ nonisolated extension WireAccessRule: SwiftProtobuf.Message, SwiftProtobuf._Mess
     try unknownFields.traverse(visitor: &visitor)
   }
 
-  package static func ==(lhs: WireAccessRule, rhs: WireAccessRule) -> Bool {
+  package static func ==(lhs: WireAclBinding, rhs: WireAclBinding) -> Bool {
     if lhs.principal != rhs.principal {return false}
     if lhs.host != rhs.host {return false}
     if lhs.operation != rhs.operation {return false}
@@ -616,7 +618,7 @@ nonisolated extension WireQuota: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
 
 nonisolated extension WireAccessChange: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".AccessChange"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}add_rule\0\u{3}remove_rule\0\u{1}credential\0\u{1}roles\0\u{1}quota\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}add_acl\0\u{3}remove_acl\0\u{1}credential\0\u{1}roles\0\u{1}quota\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -625,29 +627,29 @@ nonisolated extension WireAccessChange: SwiftProtobuf.Message, SwiftProtobuf._Me
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try {
-        var v: WireAccessRule?
+        var v: WireAclBinding?
         var hadOneofValue = false
         if let current = self.kind {
           hadOneofValue = true
-          if case .addRule(let m) = current {v = m}
+          if case .addAcl(let m) = current {v = m}
         }
         try decoder.decodeSingularMessageField(value: &v)
         if let v = v {
           if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.kind = .addRule(v)
+          self.kind = .addAcl(v)
         }
       }()
       case 2: try {
-        var v: WireAccessRule?
+        var v: WireAclBinding?
         var hadOneofValue = false
         if let current = self.kind {
           hadOneofValue = true
-          if case .removeRule(let m) = current {v = m}
+          if case .removeAcl(let m) = current {v = m}
         }
         try decoder.decodeSingularMessageField(value: &v)
         if let v = v {
           if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.kind = .removeRule(v)
+          self.kind = .removeAcl(v)
         }
       }()
       case 3: try {
@@ -700,12 +702,12 @@ nonisolated extension WireAccessChange: SwiftProtobuf.Message, SwiftProtobuf._Me
     // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
     // https://github.com/apple/swift-protobuf/issues/1182
     switch self.kind {
-    case .addRule?: try {
-      guard case .addRule(let v)? = self.kind else { preconditionFailure() }
+    case .addAcl?: try {
+      guard case .addAcl(let v)? = self.kind else { preconditionFailure() }
       try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
     }()
-    case .removeRule?: try {
-      guard case .removeRule(let v)? = self.kind else { preconditionFailure() }
+    case .removeAcl?: try {
+      guard case .removeAcl(let v)? = self.kind else { preconditionFailure() }
       try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
     }()
     case .credential?: try {
@@ -807,7 +809,7 @@ nonisolated extension WireDescribeAccessRequest: SwiftProtobuf.Message, SwiftPro
 
 nonisolated extension WireDescribeAccessResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".DescribeAccessResponse"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}rules\0\u{1}credentials\0\u{1}roles\0\u{1}quotas\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}acls\0\u{1}credentials\0\u{1}roles\0\u{1}quotas\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -815,7 +817,7 @@ nonisolated extension WireDescribeAccessResponse: SwiftProtobuf.Message, SwiftPr
       // allocates stack space for every case branch when no optimizations are
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
-      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.rules) }()
+      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.acls) }()
       case 2: try { try decoder.decodeRepeatedMessageField(value: &self.credentials) }()
       case 3: try { try decoder.decodeRepeatedMessageField(value: &self.roles) }()
       case 4: try { try decoder.decodeRepeatedMessageField(value: &self.quotas) }()
@@ -825,8 +827,8 @@ nonisolated extension WireDescribeAccessResponse: SwiftProtobuf.Message, SwiftPr
   }
 
   package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    if !self.rules.isEmpty {
-      try visitor.visitRepeatedMessageField(value: self.rules, fieldNumber: 1)
+    if !self.acls.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.acls, fieldNumber: 1)
     }
     if !self.credentials.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.credentials, fieldNumber: 2)
@@ -841,7 +843,7 @@ nonisolated extension WireDescribeAccessResponse: SwiftProtobuf.Message, SwiftPr
   }
 
   package static func ==(lhs: WireDescribeAccessResponse, rhs: WireDescribeAccessResponse) -> Bool {
-    if lhs.rules != rhs.rules {return false}
+    if lhs.acls != rhs.acls {return false}
     if lhs.credentials != rhs.credentials {return false}
     if lhs.roles != rhs.roles {return false}
     if lhs.quotas != rhs.quotas {return false}
@@ -1168,7 +1170,7 @@ nonisolated extension WireDescribeCallerRequest: SwiftProtobuf.Message, SwiftPro
 
 nonisolated extension WireDescribeCallerResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".DescribeCallerResponse"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}user\0\u{1}proof\0\u{1}authorization\0\u{3}must_sign_in\0\u{3}sign_in\0\u{3}cluster_operations\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}user\0\u{3}authenticated_by\0\u{1}authorization\0\u{3}authentication_required\0\u{3}authentication_methods\0\u{3}cluster_operations\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1177,10 +1179,10 @@ nonisolated extension WireDescribeCallerResponse: SwiftProtobuf.Message, SwiftPr
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularStringField(value: &self.user) }()
-      case 2: try { try decoder.decodeSingularStringField(value: &self.proof) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.authenticatedBy) }()
       case 3: try { try decoder.decodeSingularStringField(value: &self.authorization) }()
-      case 4: try { try decoder.decodeSingularBoolField(value: &self.mustSignIn) }()
-      case 5: try { try decoder.decodeRepeatedStringField(value: &self.signIn) }()
+      case 4: try { try decoder.decodeSingularBoolField(value: &self.authenticationRequired) }()
+      case 5: try { try decoder.decodeRepeatedStringField(value: &self.authenticationMethods) }()
       case 6: try { try decoder.decodeRepeatedStringField(value: &self.clusterOperations) }()
       default: break
       }
@@ -1191,17 +1193,17 @@ nonisolated extension WireDescribeCallerResponse: SwiftProtobuf.Message, SwiftPr
     if !self.user.isEmpty {
       try visitor.visitSingularStringField(value: self.user, fieldNumber: 1)
     }
-    if !self.proof.isEmpty {
-      try visitor.visitSingularStringField(value: self.proof, fieldNumber: 2)
+    if !self.authenticatedBy.isEmpty {
+      try visitor.visitSingularStringField(value: self.authenticatedBy, fieldNumber: 2)
     }
     if !self.authorization.isEmpty {
       try visitor.visitSingularStringField(value: self.authorization, fieldNumber: 3)
     }
-    if self.mustSignIn != false {
-      try visitor.visitSingularBoolField(value: self.mustSignIn, fieldNumber: 4)
+    if self.authenticationRequired != false {
+      try visitor.visitSingularBoolField(value: self.authenticationRequired, fieldNumber: 4)
     }
-    if !self.signIn.isEmpty {
-      try visitor.visitRepeatedStringField(value: self.signIn, fieldNumber: 5)
+    if !self.authenticationMethods.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.authenticationMethods, fieldNumber: 5)
     }
     if !self.clusterOperations.isEmpty {
       try visitor.visitRepeatedStringField(value: self.clusterOperations, fieldNumber: 6)
@@ -1211,10 +1213,10 @@ nonisolated extension WireDescribeCallerResponse: SwiftProtobuf.Message, SwiftPr
 
   package static func ==(lhs: WireDescribeCallerResponse, rhs: WireDescribeCallerResponse) -> Bool {
     if lhs.user != rhs.user {return false}
-    if lhs.proof != rhs.proof {return false}
+    if lhs.authenticatedBy != rhs.authenticatedBy {return false}
     if lhs.authorization != rhs.authorization {return false}
-    if lhs.mustSignIn != rhs.mustSignIn {return false}
-    if lhs.signIn != rhs.signIn {return false}
+    if lhs.authenticationRequired != rhs.authenticationRequired {return false}
+    if lhs.authenticationMethods != rhs.authenticationMethods {return false}
     if lhs.clusterOperations != rhs.clusterOperations {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true

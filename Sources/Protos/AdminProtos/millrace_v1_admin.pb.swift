@@ -26,7 +26,7 @@ package nonisolated enum WireConfigResourceType: SwiftProtobuf.Enum, Swift.CaseI
   case topic // = 1
   case broker // = 2
 
-  /// The default of all brokers and topics that say nothing themselves.
+  /// Cluster-wide defaults for all brokers and topics that do not override them.
   case cluster // = 3
   case UNRECOGNIZED(Int)
 
@@ -71,24 +71,23 @@ package nonisolated struct WireCreateTopicRequest: Sendable {
 
   package var name: String = String()
 
-  /// 1 when 0.
+  /// Defaults to 1.
   package var partitions: Int32 = 0
 
-  /// min(3, brokers) when 0.
+  /// Defaults to 3, or to the number of brokers if there are fewer.
   package var replicationFactor: Int32 = 0
 
-  /// Topic configs by Kafka's names: min.insync.replicas, retention.ms ...
+  /// Topic configs, with Kafka's names, such as min.insync.replicas and retention.ms.
   package var configs: Dictionary<String,String> = [:]
 
-  /// Check everything, create nothing.
+  /// Validates the request without creating the topic.
   package var validateOnly: Bool = false
 
-  /// Brokers of each partition, leader first; instead of `partitions` and `replication_factor`.
+  /// The replicas of each partition, preferred leader first. Replaces `partitions` and `replication_factor`.
   package var assignments: [WireReplicaAssignment] = []
 
-  /// 16 random bytes as an id of this request, printed like a topic id, so that the caller may repeat it
-  /// when an answer was lost: a topic of this name that the same request created is answered as if it
-  /// were created now. From metadata level 2 on.
+  /// An idempotency key: 16 random bytes, formatted like a topic id. If a request with the same key has already created
+  /// this topic, a retry succeeds with the original result.
   package var requestID: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -133,8 +132,8 @@ package nonisolated struct WireDeleteTopicRequest: Sendable {
 
   package var name: String = String()
 
-  /// If given, only the topic with this id is deleted; that it is gone already is no error, so that the
-  /// call may be repeated.
+  /// If set, only the topic with this id is deleted, and the request succeeds if that topic no longer exists. This makes
+  /// the request safe to retry.
   package var topicID: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -161,14 +160,13 @@ package nonisolated struct WireCreatePartitionsRequest: Sendable {
 
   package var name: String = String()
 
-  /// How many the topic is to have in the end. As many as it has change nothing, so that the call may be
-  /// repeated.
+  /// The new total partition count. Requesting the current count changes nothing, so the request is safe to retry.
   package var partitions: Int32 = 0
 
-  /// Brokers of each new partition, leader first; chosen by the controller if empty.
+  /// The replicas of each new partition, preferred leader first. If empty, the controller assigns them.
   package var assignments: [WireReplicaAssignment] = []
 
-  /// Check everything, change nothing.
+  /// Validates the request without applying it.
   package var validateOnly: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -181,7 +179,7 @@ package nonisolated struct WireCreatePartitionsResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// How many the topic has now, and how many of them are new.
+  /// The total partition count, and the number of partitions that this request created.
   package var partitions: Int32 = 0
 
   package var created: Int32 = 0
@@ -196,26 +194,26 @@ package nonisolated struct WireAlterPartitionReassignmentsRequest: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Each is done or refused by itself.
+  /// Each reassignment succeeds or fails independently.
   package var reassignments: [WireAlterPartitionReassignmentsRequest.Reassignment] = []
 
-  /// Check everything, change nothing.
+  /// Validates the request without applying it.
   package var validateOnly: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
-  /// From metadata level 7 on, the controller never moves a pinned partition by itself.
+  /// The controller never reassigns a pinned partition automatically (metadata level 7 and later).
   package nonisolated enum Pinning: SwiftProtobuf.Enum, Swift.CaseIterable {
     package typealias RawValue = Int
 
-    /// The replicas are the operator's choice: the partition is pinned. Without replicas nothing is pinned.
+    /// Pins the partition, because an operator chose the replicas. A cancellation pins nothing.
     case pin // = 0
 
-    /// The replicas were computed, as by PlanDrain: the partition stays pinned or unpinned.
+    /// Leaves the partition pinned or unpinned. Use this for computed assignments, such as those of PlanDrain.
     case keep // = 1
 
-    /// Unpins the partition and changes nothing else. Give no replicas.
-    case release // = 2
+    /// Unpins the partition and changes nothing else. `replicas` must be empty.
+    case unpin // = 2
     case UNRECOGNIZED(Int)
 
     package init() {
@@ -226,7 +224,7 @@ package nonisolated struct WireAlterPartitionReassignmentsRequest: Sendable {
       switch rawValue {
       case 0: self = .pin
       case 1: self = .keep
-      case 2: self = .release
+      case 2: self = .unpin
       default: self = .UNRECOGNIZED(rawValue)
       }
     }
@@ -235,7 +233,7 @@ package nonisolated struct WireAlterPartitionReassignmentsRequest: Sendable {
       switch self {
       case .pin: return 0
       case .keep: return 1
-      case .release: return 2
+      case .unpin: return 2
       case .UNRECOGNIZED(let i): return i
       }
     }
@@ -244,7 +242,7 @@ package nonisolated struct WireAlterPartitionReassignmentsRequest: Sendable {
     package static let allCases: [WireAlterPartitionReassignmentsRequest.Pinning] = [
       .pin,
       .keep,
-      .release,
+      .unpin,
     ]
 
   }
@@ -258,8 +256,8 @@ package nonisolated struct WireAlterPartitionReassignmentsRequest: Sendable {
 
     package var partition: Int32 = 0
 
-    /// The brokers that it is to have in the end, the preferred leader first; none ends the reassignment that is
-    /// under way, and brings back what was before.
+    /// The target replicas, preferred leader first. An empty list cancels the reassignment in progress and restores the
+    /// original replicas.
     package var replicas: [Int32] = []
 
     package var pinning: WireAlterPartitionReassignmentsRequest.Pinning = .pin
@@ -277,7 +275,7 @@ package nonisolated struct WireAlterPartitionReassignmentsResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// One for each reassignment, in their order.
+  /// One result per reassignment, in request order.
   package var results: [WireAlterPartitionReassignmentsResponse.Result] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -291,7 +289,7 @@ package nonisolated struct WireAlterPartitionReassignmentsResponse: Sendable {
 
     package var partition: Int32 = 0
 
-    /// Kafka's error name; empty where it has begun, or ended.
+    /// The Kafka error name; empty if the reassignment was started or cancelled.
     package var error: String = String()
 
     package var errorMessage: String = String()
@@ -311,10 +309,10 @@ package nonisolated struct WireElectLeadersRequest: Sendable {
 
   package var electionType: WireElectLeadersRequest.TypeEnum = .preferred
 
-  /// Only these; without any all that another replica leads than the preferred one.
+  /// The partitions to elect leaders for. If empty, all partitions that are not led by their preferred replica.
   package var topics: [WireElectLeadersRequest.Partitions] = []
 
-  /// For unclean elections: where the logs of replicas end, as DescribeLogDirs tells. The best one leads.
+  /// For unclean elections: the end of each replica's log, from DescribeLogDirs. The most complete log wins.
   package var logEnds: [WireElectLeadersRequest.LogEnd] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -397,7 +395,7 @@ package nonisolated struct WireElectLeadersResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// One for each partition that was asked for; if none was, those with another leader now.
+  /// One result per requested partition. If the request named none, one per partition whose leader changed.
   package var results: [WireElectLeadersResponse.Result] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -411,7 +409,7 @@ package nonisolated struct WireElectLeadersResponse: Sendable {
 
     package var partition: Int32 = 0
 
-    /// Kafka's error name: ELECTION_NOT_NEEDED, PREFERRED_LEADER_NOT_AVAILABLE ...; empty after an election.
+    /// The Kafka error name, such as ELECTION_NOT_NEEDED or PREFERRED_LEADER_NOT_AVAILABLE; empty on success.
     package var error: String = String()
 
     package var errorMessage: String = String()
@@ -493,7 +491,7 @@ package nonisolated struct WireClusterNode: Sendable {
 
   package var rack: String = String()
 
-  /// Brokers only: registered, but not serving.
+  /// Brokers only: true if the broker is registered but not serving clients.
   package var fenced: Bool {
     get {_fenced ?? false}
     set {_fenced = newValue}
@@ -512,7 +510,7 @@ package nonisolated struct WireClusterNode: Sendable {
   /// Clears the value of `brokerEpoch`. Subsequent reads from it will return its default value.
   package mutating func clearBrokerEpoch() {self._brokerEpoch = nil}
 
-  /// Brokers only: how many partitions it leads and hosts.
+  /// Brokers only: the number of partitions that the broker leads, and of replicas that it hosts.
   package var leaders: Int32 {
     get {_leaders ?? 0}
     set {_leaders = newValue}
@@ -531,8 +529,7 @@ package nonisolated struct WireClusterNode: Sendable {
   /// Clears the value of `replicas`. Subsequent reads from it will return its default value.
   package mutating func clearReplicas() {self._replicas = nil}
 
-  /// Brokers only: how many of these replicas it can't use, because of a log directory that failed or of
-  /// damaged records.
+  /// Brokers only: the number of replicas that are offline because of a failed log directory or corrupt records.
   package var offlineReplicas: Int32 {
     get {_offlineReplicas ?? 0}
     set {_offlineReplicas = newValue}
@@ -542,7 +539,7 @@ package nonisolated struct WireClusterNode: Sendable {
   /// Clears the value of `offlineReplicas`. Subsequent reads from it will return its default value.
   package mutating func clearOfflineReplicas() {self._offlineReplicas = nil}
 
-  /// Brokers only: it gets no new replicas.
+  /// Brokers only: true if no new replicas are assigned to the broker.
   package var cordoned: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -562,10 +559,10 @@ package nonisolated struct WireDescribeLoadRequest: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// How many partitions to name, the busiest first.
+  /// The maximum number of partitions to return, busiest first.
   package var partitions: Int32 = 0
 
-  /// Only partitions of these topics; of all if empty.
+  /// Restricts the partitions to these topics. Empty means all topics.
   package var topics: [String] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -578,20 +575,20 @@ package nonisolated struct WireDescribeLoadResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Those that are registered, by their ids.
+  /// The registered brokers, sorted by id.
   package var brokers: [WireBrokerLoad] = []
 
   package var partitions: [WirePartitionLoad] = []
 
-  /// What is done about the balance now, or why nothing is, in a sentence.
-  package var balancing: String = String()
+  /// A human-readable description of what the balancer is doing, or why it is idle.
+  package var balancerStatus: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 }
 
-/// Rates are averages of about a minute, a second.
+/// Rates are per second, averaged over about a minute.
 package nonisolated struct WireBrokerLoad: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -626,7 +623,7 @@ package nonisolated struct WireBrokerLoad: Sendable {
   /// Clears the value of `replicas`. Subsequent reads from it will return its default value.
   package mutating func clearReplicas() {self._replicas = nil}
 
-  /// What its replicas take on its disks.
+  /// The disk space that the broker's replicas use.
   package var bytes: Int64 {
     get {_bytes ?? 0}
     set {_bytes = newValue}
@@ -636,7 +633,7 @@ package nonisolated struct WireBrokerLoad: Sendable {
   /// Clears the value of `bytes`. Subsequent reads from it will return its default value.
   package mutating func clearBytes() {self._bytes = nil}
 
-  /// Record bytes that clients write to partitions that it leads, and that other replicas copy from there.
+  /// Record bytes produced to the partitions that the broker leads.
   package var bytesIn: Int64 {
     get {_bytesIn ?? 0}
     set {_bytesIn = newValue}
@@ -646,7 +643,7 @@ package nonisolated struct WireBrokerLoad: Sendable {
   /// Clears the value of `bytesIn`. Subsequent reads from it will return its default value.
   package mutating func clearBytesIn() {self._bytesIn = nil}
 
-  /// Record bytes that clients read from it.
+  /// Record bytes that clients fetch from the broker.
   package var bytesOut: Int64 {
     get {_bytesOut ?? 0}
     set {_bytesOut = newValue}
@@ -656,7 +653,7 @@ package nonisolated struct WireBrokerLoad: Sendable {
   /// Clears the value of `bytesOut`. Subsequent reads from it will return its default value.
   package mutating func clearBytesOut() {self._bytesOut = nil}
 
-  /// Produce and fetch requests of clients.
+  /// Produce and fetch requests from clients.
   package var requests: Int64 {
     get {_requests ?? 0}
     set {_requests = newValue}
@@ -684,15 +681,15 @@ package nonisolated struct WireBrokerLoad: Sendable {
   /// Clears the value of `diskFreeBytes`. Subsequent reads from it will return its default value.
   package mutating func clearDiskFreeBytes() {self._diskFreeBytes = nil}
 
-  /// How long ago the broker told this; absent if it has not.
-  package var heardMs: Int64 {
-    get {_heardMs ?? 0}
-    set {_heardMs = newValue}
+  /// The age of the broker's last load report; absent if it has not reported yet.
+  package var reportAgeMs: Int64 {
+    get {_reportAgeMs ?? 0}
+    set {_reportAgeMs = newValue}
   }
-  /// Returns true if `heardMs` has been explicitly set.
-  package var hasHeardMs: Bool {self._heardMs != nil}
-  /// Clears the value of `heardMs`. Subsequent reads from it will return its default value.
-  package mutating func clearHeardMs() {self._heardMs = nil}
+  /// Returns true if `reportAgeMs` has been explicitly set.
+  package var hasReportAgeMs: Bool {self._reportAgeMs != nil}
+  /// Clears the value of `reportAgeMs`. Subsequent reads from it will return its default value.
+  package mutating func clearReportAgeMs() {self._reportAgeMs = nil}
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -707,7 +704,7 @@ package nonisolated struct WireBrokerLoad: Sendable {
   fileprivate var _requests: Int64? = nil
   fileprivate var _diskTotalBytes: Int64? = nil
   fileprivate var _diskFreeBytes: Int64? = nil
-  fileprivate var _heardMs: Int64? = nil
+  fileprivate var _reportAgeMs: Int64? = nil
 }
 
 package nonisolated struct WirePartitionLoad: Sendable {
@@ -735,7 +732,7 @@ package nonisolated struct WirePartitionLoad: Sendable {
   /// Clears the value of `leader`. Subsequent reads from it will return its default value.
   package mutating func clearLeader() {self._leader = nil}
 
-  /// What one replica takes on a disk.
+  /// The disk space that one replica uses.
   package var bytes: Int64 {
     get {_bytes ?? 0}
     set {_bytes = newValue}
@@ -813,11 +810,11 @@ package nonisolated struct WireDescribeNodeResponse: Sendable {
   /// "broker" or "controller".
   package var role: String = String()
 
-  /// Its release, such as "0.9.0".
+  /// The node's release version, such as "0.9.0".
   package var version: String = String()
 
-  package var quorum: WireQuorumView {
-    get {_quorum ?? WireQuorumView()}
+  package var quorum: WireQuorumStatus {
+    get {_quorum ?? WireQuorumStatus()}
     set {_quorum = newValue}
   }
   /// Returns true if `quorum` has been explicitly set.
@@ -825,8 +822,7 @@ package nonisolated struct WireDescribeNodeResponse: Sendable {
   /// Clears the value of `quorum`. Subsequent reads from it will return its default value.
   package mutating func clearQuorum() {self._quorum = nil}
 
-  /// The brokers, by its copy of the metadata, and the exclusive end of the committed records that this
-  /// copy is the result of.
+  /// The brokers in the node's local metadata, and the exclusive end offset of the records applied to that metadata.
   package var brokers: [WireClusterNode] = []
 
   package var metadataOffset: Int64 {
@@ -838,10 +834,10 @@ package nonisolated struct WireDescribeNodeResponse: Sendable {
   /// Clears the value of `metadataOffset`. Subsequent reads from it will return its default value.
   package mutating func clearMetadataOffset() {self._metadataOffset = nil}
 
-  /// What is wrong with this node, each in a sentence for its operator: a log directory that failed ...
+  /// Human-readable descriptions of the node's problems, such as a failed log directory.
   package var problems: [String] = []
 
-  /// Brokers only: its log directories.
+  /// Brokers only: the log directories.
   package var disks: [WireDiskDescription] = []
 
   /// The same as `problems`, with fields for programs. Release 0.9.0 does not send it.
@@ -852,23 +848,23 @@ package nonisolated struct WireDescribeNodeResponse: Sendable {
   package init() {}
 
   fileprivate var _id: Int32? = nil
-  fileprivate var _quorum: WireQuorumView? = nil
+  fileprivate var _quorum: WireQuorumStatus? = nil
   fileprivate var _metadataOffset: Int64? = nil
 }
 
-/// Something that a node reports to its operator.
+/// A problem or informational note that a node reports.
 package nonisolated struct WireHealthFinding: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// For people; the wording may change in any release.
+  /// A human-readable description; the wording may change in any release.
   package var text: String = String()
 
-  /// The finding is only informational, because there is nothing left to fix.
+  /// True if the finding is informational and requires no action.
   package var isNote: Bool = false
 
-  /// The node that appears to be down for this reason although it is running.
+  /// The node that is running but appears to be down because of this problem.
   package var unavailableNodeID: Int32 {
     get {_unavailableNodeID ?? 0}
     set {_unavailableNodeID = newValue}
@@ -892,10 +888,10 @@ package nonisolated struct WireDiskDescription: Sendable {
 
   package var path: String = String()
 
-  /// Why the log directory can't be used; empty while it can.
+  /// Why the log directory is offline; empty if it is online.
   package var error: String = String()
 
-  /// Of its file system; absent until the broker has looked.
+  /// The size and free space of the file system; absent until the broker's first check.
   package var totalBytes: Int64 {
     get {_totalBytes ?? 0}
     set {_totalBytes = newValue}
@@ -914,8 +910,8 @@ package nonisolated struct WireDiskDescription: Sendable {
   /// Clears the value of `freeBytes`. Subsequent reads from it will return its default value.
   package mutating func clearFreeBytes() {self._freeBytes = nil}
 
-  /// When it will be full if it goes on filling as in the last hour; absent if it does not fill, or in a broker's first
-  /// minutes.
+  /// The estimated time until the disk is full, at the growth rate of the last hour. Absent if usage is not growing, and
+  /// during the first minutes after the broker starts.
   package var fullInSeconds: Int64 {
     get {_fullInSeconds ?? 0}
     set {_fullInSeconds = newValue}
@@ -949,7 +945,7 @@ package nonisolated struct WireDescribeHealthResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Nobody has to do anything.
+  /// True if no operator action is needed.
   package var healthy: Bool {
     get {_healthy ?? false}
     set {_healthy = newValue}
@@ -959,10 +955,10 @@ package nonisolated struct WireDescribeHealthResponse: Sendable {
   /// Clears the value of `healthy`. Subsequent reads from it will return its default value.
   package mutating func clearHealthy() {self._healthy = nil}
 
-  /// The most important thing to say; commands in it are between backticks.
-  package var sentence: String = String()
+  /// The most important finding. Commands in it are enclosed in backticks.
+  package var summary: String = String()
 
-  /// The controllers, then the brokers, by their ids.
+  /// The controllers and then the brokers, each sorted by id.
   package var nodes: [WireNodeHealth] = []
 
   package var topics: Int32 {
@@ -983,7 +979,7 @@ package nonisolated struct WireDescribeHealthResponse: Sendable {
   /// Clears the value of `partitions`. Subsequent reads from it will return its default value.
   package mutating func clearPartitions() {self._partitions = nil}
 
-  /// Partitions with a replica that is not in sync, with too few in sync for acks=all, and without a leader.
+  /// The numbers of partitions with an out-of-sync replica, below min.insync.replicas, and without a leader.
   package var underReplicated: Int32 {
     get {_underReplicated ?? 0}
     set {_underReplicated = newValue}
@@ -1040,7 +1036,7 @@ package nonisolated struct WireNodeHealth: Sendable {
   /// "broker" or "controller".
   package var role: String = String()
 
-  /// It has answered just now; if not, `version`, `problems` and `disks` are not known.
+  /// True if the node responded to this check. Otherwise `version`, `problems` and `disks` are unknown.
   package var reachable: Bool {
     get {_reachable ?? false}
     set {_reachable = newValue}
@@ -1052,7 +1048,7 @@ package nonisolated struct WireNodeHealth: Sendable {
 
   package var version: String = String()
 
-  /// Whether it may be stopped without anybody else missing it, and why not.
+  /// Whether the node can be stopped without affecting availability, and if not, why.
   package var safeToStop: Bool {
     get {_safeToStop ?? false}
     set {_safeToStop = newValue}
@@ -1085,10 +1081,10 @@ package nonisolated struct WireDescribeChangesRequest: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// 50 when 0, and 1,000 at most.
+  /// Defaults to 50; at most 1,000.
   package var maxChanges: Int32 = 0
 
-  /// Only changes below this offset of the metadata log: `next_before_offset` of the answer before.
+  /// Returns only changes before this metadata log offset. Pass `next_before_offset` of the previous response.
   package var beforeOffset: Int64 {
     get {_beforeOffset ?? 0}
     set {_beforeOffset = newValue}
@@ -1110,10 +1106,10 @@ package nonisolated struct WireDescribeChangesResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// The newest first. There may be fewer than were asked for though older ones exist: the work of one call is bounded.
+  /// Newest first. The work per request is bounded, so there may be fewer than requested even if older ones exist.
   package var changes: [WireClusterChange] = []
 
-  /// Where older changes are asked for; absent when the log has none.
+  /// The cursor for the next page; absent if the log contains no older changes.
   package var nextBeforeOffset: Int64 {
     get {_nextBeforeOffset ?? 0}
     set {_nextBeforeOffset = newValue}
@@ -1130,13 +1126,13 @@ package nonisolated struct WireDescribeChangesResponse: Sendable {
   fileprivate var _nextBeforeOffset: Int64? = nil
 }
 
-/// What was decided at once, such as a broker's fencing with all the elections that follow from it.
+/// One atomic controller decision, such as fencing a broker together with the resulting leader elections.
 package nonisolated struct WireClusterChange: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Of its first record in the metadata log.
+  /// The offset of the change's first record in the metadata log.
   package var offset: Int64 {
     get {_offset ?? 0}
     set {_offset = newValue}
@@ -1146,7 +1142,7 @@ package nonisolated struct WireClusterChange: Sendable {
   /// Clears the value of `offset`. Subsequent reads from it will return its default value.
   package mutating func clearOffset() {self._offset = nil}
 
-  /// Milliseconds since 1970.
+  /// Milliseconds since the Unix epoch.
   package var timestamp: Int64 {
     get {_timestamp ?? 0}
     set {_timestamp = newValue}
@@ -1159,10 +1155,10 @@ package nonisolated struct WireClusterChange: Sendable {
   /// "controller", "broker", "disk", "topic", "partition", "config", "access" or "feature".
   package var kind: String = String()
 
-  /// "Broker 3 was fenced; 12 partitions got new leaders"
-  package var sentence: String = String()
+  /// A human-readable description, such as "Broker 3 was fenced; 12 partitions got new leaders".
+  package var message: String = String()
 
-  /// The topic and the node that it is about, if it is about one.
+  /// The topic and the node concerned, if any.
   package var topic: String = String()
 
   package var node: Int32 {
@@ -1174,8 +1170,8 @@ package nonisolated struct WireClusterChange: Sendable {
   /// Clears the value of `node`. Subsequent reads from it will return its default value.
   package mutating func clearNode() {self._node = nil}
 
-  /// Something was lost or failed, as opposed to what was asked for or has recovered.
-  package var isTrouble: Bool = false
+  /// True for a failure or a loss; false for a requested change or a recovery.
+  package var isProblem: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1203,10 +1199,10 @@ package nonisolated struct WirePlanDrainResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// `topic`, `partition` and `replicas` are what AlterPartitionReassignments takes.
+  /// `topic`, `partition` and `replicas` can be passed to AlterPartitionReassignments.
   package var moves: [WirePlanDrainResponse.Move] = []
 
-  /// What all moves copy.
+  /// The total number of bytes to copy.
   package var bytes: Int64 {
     get {_bytes ?? 0}
     set {_bytes = newValue}
@@ -1236,7 +1232,7 @@ package nonisolated struct WirePlanDrainResponse: Sendable {
 
     package var replicas: [Int32] = []
 
-    /// The replicas that it has now.
+    /// The current replicas.
     package var from: [Int32] = []
 
     package var bytes: Int64 {
@@ -1261,14 +1257,14 @@ package nonisolated struct WirePlanDrainResponse: Sendable {
   fileprivate var _bytes: Int64? = nil
 }
 
-/// The metadata quorum, as one node sees it.
-package nonisolated struct WireQuorumView: Sendable {
+/// One node's view of the metadata quorum.
+package nonisolated struct WireQuorumStatus: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// What the node is there: "leader", "follower", "candidate", "prospective" (it asks whether it could win
-  /// an election), "resigned", "unattached" (it knows no leader), or "stopped" while it can't take part.
+  /// The node's Raft state: "leader", "follower", "candidate", "prospective" (holding a pre-vote), "resigned",
+  /// "unattached" (no known leader), or "stopped" while it cannot participate.
   package var state: String = String()
 
   package var leaderEpoch: Int32 {
@@ -1280,7 +1276,7 @@ package nonisolated struct WireQuorumView: Sendable {
   /// Clears the value of `leaderEpoch`. Subsequent reads from it will return its default value.
   package mutating func clearLeaderEpoch() {self._leaderEpoch = nil}
 
-  /// Whom it takes for the leader now.
+  /// The current leader, if the node knows it.
   package var leaderID: Int32 {
     get {_leaderID ?? 0}
     set {_leaderID = newValue}
@@ -1290,7 +1286,7 @@ package nonisolated struct WireQuorumView: Sendable {
   /// Clears the value of `leaderID`. Subsequent reads from it will return its default value.
   package mutating func clearLeaderID() {self._leaderID = nil}
 
-  /// The last leader that it knew.
+  /// The last leader that the node knew.
   package var lastLeaderID: Int32 {
     get {_lastLeaderID ?? 0}
     set {_lastLeaderID = newValue}
@@ -1309,11 +1305,11 @@ package nonisolated struct WireQuorumView: Sendable {
   /// Clears the value of `logEndOffset`. Subsequent reads from it will return its default value.
   package mutating func clearLogEndOffset() {self._logEndOffset = nil}
 
-  /// The id of its own metadata log directory.
+  /// The id of the node's metadata log directory.
   package var directoryID: String = String()
 
-  /// The voters in force, as far as it knows.
-  package var voters: [WireKnownVoter] = []
+  /// The current voter set, as far as the node knows.
+  package var voters: [WireVoterStatus] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1325,7 +1321,7 @@ package nonisolated struct WireQuorumView: Sendable {
   fileprivate var _logEndOffset: Int64? = nil
 }
 
-package nonisolated struct WireKnownVoter: Sendable {
+package nonisolated struct WireVoterStatus: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
@@ -1345,22 +1341,22 @@ package nonisolated struct WireKnownVoter: Sendable {
 
   package var port: Int32 = 0
 
-  /// How many milliseconds ago the node last heard from it; absent if not since it started.
-  package var heardMs: Int64 {
-    get {_heardMs ?? 0}
-    set {_heardMs = newValue}
+  /// Milliseconds since the node's last contact with this voter; absent if there was none since the node started.
+  package var lastContactMs: Int64 {
+    get {_lastContactMs ?? 0}
+    set {_lastContactMs = newValue}
   }
-  /// Returns true if `heardMs` has been explicitly set.
-  package var hasHeardMs: Bool {self._heardMs != nil}
-  /// Clears the value of `heardMs`. Subsequent reads from it will return its default value.
-  package mutating func clearHeardMs() {self._heardMs = nil}
+  /// Returns true if `lastContactMs` has been explicitly set.
+  package var hasLastContactMs: Bool {self._lastContactMs != nil}
+  /// Clears the value of `lastContactMs`. Subsequent reads from it will return its default value.
+  package mutating func clearLastContactMs() {self._lastContactMs = nil}
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 
   fileprivate var _id: Int32? = nil
-  fileprivate var _heardMs: Int64? = nil
+  fileprivate var _lastContactMs: Int64? = nil
 }
 
 package nonisolated struct WireAlterConfigsRequest: Sendable {
@@ -1370,15 +1366,15 @@ package nonisolated struct WireAlterConfigsRequest: Sendable {
 
   package var resourceType: WireConfigResourceType = .unspecified
 
-  /// Topic name or broker id; empty for the cluster.
+  /// The topic name or broker id; empty for the cluster.
   package var resourceName: String = String()
 
   package var changes: [WireConfigAlteration] = []
 
-  /// Check everything, change nothing.
+  /// Validates the request without applying it.
   package var validateOnly: Bool = false
 
-  /// Raises min.insync.replicas even if partitions then have too few in-sync replicas for acks=all writes.
+  /// Raises min.insync.replicas even if some partitions would then reject acks=all writes.
   package var force: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -1403,10 +1399,10 @@ package nonisolated struct WireConfigAlteration: Sendable {
     package typealias RawValue = Int
     case set // = 0
 
-    /// Back to the default.
+    /// Reverts to the default.
     case delete // = 1
 
-    /// Of a list: adds an item, or takes one away.
+    /// For list configs: adds or removes one item.
     case append // = 2
     case subtract // = 3
     case UNRECOGNIZED(Int)
@@ -1467,7 +1463,7 @@ package nonisolated struct WireDescribeConfigsRequest: Sendable {
 
   package var resourceName: String = String()
 
-  /// All that there are if empty.
+  /// The configs to return. Empty means all.
   package var names: [String] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -1499,7 +1495,7 @@ package nonisolated struct WireConfigEntry: Sendable {
   /// "topic", "broker", "cluster" or "default".
   package var source: String = String()
 
-  /// What it would be without this resource's own value.
+  /// The value that would apply without this resource's override.
   package var defaultValue: String = String()
 
   package var documentation: String = String()
@@ -1578,7 +1574,7 @@ package nonisolated struct WireFeatureDescription: Sendable {
   /// Clears the value of `finalizedLevel`. Subsequent reads from it will return its default value.
   package mutating func clearFinalizedLevel() {self._finalizedLevel = nil}
 
-  /// The levels that every node of the cluster supports.
+  /// The range of levels that every node in the cluster supports.
   package var minSupportedLevel: Int32 {
     get {_minSupportedLevel ?? 0}
     set {_minSupportedLevel = newValue}
@@ -1627,7 +1623,7 @@ package nonisolated struct WireFeatureUpdate: Sendable {
 
   package var name: String = String()
 
-  /// The highest that every node supports if left out.
+  /// Defaults to the highest level that every node supports.
   package var level: Int32 {
     get {_level ?? 0}
     set {_level = newValue}
@@ -1665,10 +1661,10 @@ package nonisolated struct WireDeleteRecordsRequest: Sendable {
 
   package var partition: Int32 = 0
 
-  /// The first offset that stays; -1 for the end of what is committed.
+  /// The first offset to keep; -1 for the high watermark.
   package var beforeOffset: Int64 = 0
 
-  /// How long to wait for the other replicas; 30 s when 0.
+  /// How long to wait for the followers. Defaults to 30 s.
   package var timeoutMs: Int32 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -1703,7 +1699,7 @@ package nonisolated struct WireDescribeLogDirsRequest: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Only these topics; all if empty.
+  /// Restricts the response to these topics. Empty means all topics.
   package var topics: [String] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -1730,7 +1726,7 @@ package nonisolated struct WireDescribeLogDirsResponse: @unchecked Sendable {
     set {_uniqueStorage()._logDirs = newValue}
   }
 
-  /// What the broker does, and has done, to compact its logs.
+  /// The status and statistics of the log cleaner.
   package var cleaner: WireCleanerDescription {
     get {_storage._cleaner ?? WireCleanerDescription()}
     set {_uniqueStorage()._cleaner = newValue}
@@ -1754,12 +1750,12 @@ package nonisolated struct WireLogDirDescription: Sendable {
 
   package var path: String = String()
 
-  /// Why it can't be used; empty while it can.
+  /// Why the log directory is offline; empty if it is online.
   package var error: String = String()
 
   package var replicas: [WireReplicaLogDescription] = []
 
-  /// Logs that were set aside: nothing showed that their topics were deleted, or they could not be read.
+  /// Logs that were quarantined because they are unreadable, or their topic is unknown but not known to be deleted.
   package var strays: [WireStrayLogDescription] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -1772,17 +1768,17 @@ package nonisolated struct WireStrayLogDescription: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// What its folder is called now.
+  /// The current name of the log's directory.
   package var name: String = String()
 
   package var topic: String = String()
 
   package var partition: Int32 = 0
 
-  /// Empty when that can't be read.
+  /// Empty if the topic id is unreadable.
   package var topicID: String = String()
 
-  /// The bytes of all segments.
+  /// The total size of all segments, in bytes.
   package var size: Int64 {
     get {_size ?? 0}
     set {_size = newValue}
@@ -1835,7 +1831,7 @@ package nonisolated struct WireReplicaLogDescription: @unchecked Sendable {
     set {_uniqueStorage()._partition = newValue}
   }
 
-  /// The bytes of all segments.
+  /// The total size of all segments, in bytes.
   package var size: Int64 {
     get {_storage._size ?? 0}
     set {_uniqueStorage()._size = newValue}
@@ -1872,13 +1868,13 @@ package nonisolated struct WireReplicaLogDescription: @unchecked Sendable {
   /// Clears the value of `segments`. Subsequent reads from it will return its default value.
   package mutating func clearSegments() {_uniqueStorage()._segments = nil}
 
-  /// A copy that will be the replica once it is complete; `size` bytes of it are there.
+  /// True for a future replica: the destination of a move between log directories. `size` bytes are copied so far.
   package var isFuture: Bool {
     get {_storage._isFuture}
     set {_uniqueStorage()._isFuture = newValue}
   }
 
-  /// Of a copy: the bytes of the log that is copied.
+  /// Future replicas only: the size of the source log.
   package var logSize: Int64 {
     get {_storage._logSize ?? 0}
     set {_uniqueStorage()._logSize = newValue}
@@ -1888,7 +1884,7 @@ package nonisolated struct WireReplicaLogDescription: @unchecked Sendable {
   /// Clears the value of `logSize`. Subsequent reads from it will return its default value.
   package mutating func clearLogSize() {_uniqueStorage()._logSize = nil}
 
-  /// Of a copy: why it was given up; empty while it is made.
+  /// Future replicas only: why the move failed; empty while it is in progress.
   package var error: String {
     get {_storage._error}
     set {_uniqueStorage()._error = newValue}
@@ -1909,7 +1905,7 @@ package nonisolated struct WireReplicaLogDescription: @unchecked Sendable {
     set {_uniqueStorage()._topicID = newValue}
   }
 
-  /// The newest that the log knows of; -1 for none.
+  /// The latest leader epoch in the log; -1 for none.
   package var lastLeaderEpoch: Int32 {
     get {_storage._lastLeaderEpoch ?? 0}
     set {_uniqueStorage()._lastLeaderEpoch = newValue}
@@ -1919,7 +1915,7 @@ package nonisolated struct WireReplicaLogDescription: @unchecked Sendable {
   /// Clears the value of `lastLeaderEpoch`. Subsequent reads from it will return its default value.
   package mutating func clearLastLeaderEpoch() {_uniqueStorage()._lastLeaderEpoch = nil}
 
-  /// The log knows of a later leader epoch than the metadata, and serves nobody: see RestoreTopic.
+  /// True if the log has a later leader epoch than the metadata. The replica is then offline; see RestoreTopic.
   package var isAheadOfMetadata: Bool {
     get {_storage._isAheadOfMetadata}
     set {_uniqueStorage()._isAheadOfMetadata = newValue}
@@ -1939,18 +1935,18 @@ package nonisolated struct WireRestoreTopicRequest: Sendable {
 
   package var topicID: String = String()
 
-  /// What it is to be called; without meaning for a topic that is there.
+  /// The name of the restored topic. Ignored if the topic exists.
   package var name: String = String()
 
-  /// Every log of the topic that any broker has: DescribeLogDirs tells.
-  package var copies: [WireRestoreTopicRequest.Copy] = []
+  /// All logs of the topic on all brokers, from DescribeLogDirs.
+  package var logs: [WireRestoreTopicRequest.ReplicaLog] = []
 
-  /// Check everything, change nothing.
+  /// Validates the request without applying it.
   package var validateOnly: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
-  package nonisolated struct Copy: Sendable {
+  package nonisolated struct ReplicaLog: Sendable {
     // SwiftProtobuf.Message conformance is added in an extension below. See the
     // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
     // methods supported on all messages.
@@ -1978,7 +1974,7 @@ package nonisolated struct WireRestoreTopicResponse: Sendable {
 
   package var name: String = String()
 
-  /// Those that were restored.
+  /// The restored partitions.
   package var partitions: [WireRestoreTopicResponse.Partition] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -1994,7 +1990,7 @@ package nonisolated struct WireRestoreTopicResponse: Sendable {
 
     package var replicas: [Int32] = []
 
-    /// Where the leader's log ends.
+    /// The leader's log end offset.
     package var logEndOffset: Int64 {
       get {_logEndOffset ?? 0}
       set {_logEndOffset = newValue}
@@ -2004,7 +2000,7 @@ package nonisolated struct WireRestoreTopicResponse: Sendable {
     /// Clears the value of `logEndOffset`. Subsequent reads from it will return its default value.
     package mutating func clearLogEndOffset() {self._logEndOffset = nil}
 
-    /// No broker has a log of it: it begins anew.
+    /// True if no broker has a log for the partition, so that it starts empty.
     package var isEmpty: Bool = false
 
     package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -2022,7 +2018,7 @@ package nonisolated struct WireUseStrayLogRequest: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// What its folder is called.
+  /// The name of the stray log's directory.
   package var name: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -2045,7 +2041,7 @@ package nonisolated struct WireDeleteStrayLogsRequest: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// By what their folders are called.
+  /// The names of the stray logs' directories.
   package var names: [String] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -2058,7 +2054,7 @@ package nonisolated struct WireDeleteStrayLogsResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Those that were found and deleted.
+  /// The logs that were found and deleted.
   package var names: [String] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -2073,7 +2069,7 @@ package nonisolated struct WireAlterReplicaLogDirsRequest: Sendable {
 
   package var moves: [WireAlterReplicaLogDirsRequest.Move] = []
 
-  /// How much is copied in a second; as much as the disks give when 0.
+  /// The copy throttle. 0 means unlimited.
   package var bytesPerSecond: Int64 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -2087,7 +2083,7 @@ package nonisolated struct WireAlterReplicaLogDirsRequest: Sendable {
 
     package var partition: Int32 = 0
 
-    /// One of the broker's `log.dirs`. The one where the replica is ends a move that is under way.
+    /// One of the broker's `log.dirs`. Naming the replica's current directory cancels a move in progress.
     package var logDir: String = String()
 
     package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -2103,7 +2099,7 @@ package nonisolated struct WireAlterReplicaLogDirsResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// One for each move, in their order.
+  /// One result per move, in request order.
   package var results: [WireAlterReplicaLogDirsResponse.Result] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -2117,8 +2113,8 @@ package nonisolated struct WireAlterReplicaLogDirsResponse: Sendable {
 
     package var partition: Int32 = 0
 
-    /// Kafka's error name, empty when the move has begun: UNKNOWN_TOPIC_OR_PARTITION (the broker has no
-    /// replica of it), LOG_DIR_NOT_FOUND, KAFKA_STORAGE_ERROR (the directory, or the replica, is offline).
+    /// Empty if the move has started. Otherwise UNKNOWN_TOPIC_OR_PARTITION (the broker hosts no such replica),
+    /// LOG_DIR_NOT_FOUND, or KAFKA_STORAGE_ERROR (the directory or the replica is offline).
     package var error: String = String()
 
     package var errorMessage: String = String()
@@ -2136,7 +2132,7 @@ package nonisolated struct WireCompactionDescription: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Everything below is compacted.
+  /// The log is compacted below this offset.
   package var firstDirtyOffset: Int64 {
     get {_firstDirtyOffset ?? 0}
     set {_firstDirtyOffset = newValue}
@@ -2146,7 +2142,7 @@ package nonisolated struct WireCompactionDescription: Sendable {
   /// Clears the value of `firstDirtyOffset`. Subsequent reads from it will return its default value.
   package mutating func clearFirstDirtyOffset() {self._firstDirtyOffset = nil}
 
-  /// As of when it was last looked for something to compact; absent before.
+  /// As of the cleaner's last scan; absent before the first scan.
   package var cleanBytes: Int64 {
     get {_cleanBytes ?? 0}
     set {_cleanBytes = newValue}
@@ -2156,7 +2152,7 @@ package nonisolated struct WireCompactionDescription: Sendable {
   /// Clears the value of `cleanBytes`. Subsequent reads from it will return its default value.
   package mutating func clearCleanBytes() {self._cleanBytes = nil}
 
-  /// What could be compacted; more may be too young, or not yet committed.
+  /// The cleanable bytes. Excludes records that are uncommitted or too recent to compact.
   package var dirtyBytes: Int64 {
     get {_dirtyBytes ?? 0}
     set {_dirtyBytes = newValue}
@@ -2166,7 +2162,7 @@ package nonisolated struct WireCompactionDescription: Sendable {
   /// Clears the value of `dirtyBytes`. Subsequent reads from it will return its default value.
   package mutating func clearDirtyBytes() {self._dirtyBytes = nil}
 
-  /// The share of dirty bytes: above min.cleanable.dirty.ratio it is compacted.
+  /// The log is compacted when this exceeds min.cleanable.dirty.ratio.
   package var dirtyRatio: Double {
     get {_dirtyRatio ?? 0}
     set {_dirtyRatio = newValue}
@@ -2176,7 +2172,7 @@ package nonisolated struct WireCompactionDescription: Sendable {
   /// Clears the value of `dirtyRatio`. Subsequent reads from it will return its default value.
   package mutating func clearDirtyRatio() {self._dirtyRatio = nil}
 
-  /// How far the compaction is that is under way, from 0 to 1; absent without one.
+  /// The progress of the running compaction, from 0 to 1; absent if none is running.
   package var progress: Double {
     get {_progress ?? 0}
     set {_progress = newValue}
@@ -2204,7 +2200,7 @@ package nonisolated struct WireCleanerDescription: Sendable {
 
   package var enabled: Bool = false
 
-  /// Compactions since the broker started, the bytes that they found and those that they left.
+  /// Totals since the broker started. `bytes_before` and `bytes_after` are the log sizes before and after compaction.
   package var runs: Int64 {
     get {_runs ?? 0}
     set {_runs = newValue}
@@ -2250,7 +2246,7 @@ package nonisolated struct WireCleanerDescription: Sendable {
   /// Clears the value of `tombstonesRemoved`. Subsequent reads from it will return its default value.
   package mutating func clearTombstonesRemoved() {self._tombstonesRemoved = nil}
 
-  /// The last one that ended well; absent before the first.
+  /// The last successful compaction, if any.
   package var lastRun: WireCleanerRun {
     get {_lastRun ?? WireCleanerRun()}
     set {_lastRun = newValue}
@@ -2260,7 +2256,7 @@ package nonisolated struct WireCleanerDescription: Sendable {
   /// Clears the value of `lastRun`. Subsequent reads from it will return its default value.
   package mutating func clearLastRun() {self._lastRun = nil}
 
-  /// The logs that are being compacted now.
+  /// The compactions in progress.
   package var running: [WireCleanerProgress] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -2708,7 +2704,7 @@ nonisolated extension WireAlterPartitionReassignmentsRequest: SwiftProtobuf.Mess
 }
 
 nonisolated extension WireAlterPartitionReassignmentsRequest.Pinning: SwiftProtobuf._ProtoNameProviding {
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0PIN\0\u{1}KEEP\0\u{1}RELEASE\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0PIN\0\u{1}KEEP\0\u{1}UNPIN\0")
 }
 
 nonisolated extension WireAlterPartitionReassignmentsRequest.Reassignment: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
@@ -3228,7 +3224,7 @@ nonisolated extension WireDescribeLoadRequest: SwiftProtobuf.Message, SwiftProto
 
 nonisolated extension WireDescribeLoadResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".DescribeLoadResponse"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}brokers\0\u{1}partitions\0\u{1}balancing\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}brokers\0\u{1}partitions\0\u{3}balancer_status\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3238,7 +3234,7 @@ nonisolated extension WireDescribeLoadResponse: SwiftProtobuf.Message, SwiftProt
       switch fieldNumber {
       case 1: try { try decoder.decodeRepeatedMessageField(value: &self.brokers) }()
       case 2: try { try decoder.decodeRepeatedMessageField(value: &self.partitions) }()
-      case 3: try { try decoder.decodeSingularStringField(value: &self.balancing) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.balancerStatus) }()
       default: break
       }
     }
@@ -3251,8 +3247,8 @@ nonisolated extension WireDescribeLoadResponse: SwiftProtobuf.Message, SwiftProt
     if !self.partitions.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.partitions, fieldNumber: 2)
     }
-    if !self.balancing.isEmpty {
-      try visitor.visitSingularStringField(value: self.balancing, fieldNumber: 3)
+    if !self.balancerStatus.isEmpty {
+      try visitor.visitSingularStringField(value: self.balancerStatus, fieldNumber: 3)
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -3260,7 +3256,7 @@ nonisolated extension WireDescribeLoadResponse: SwiftProtobuf.Message, SwiftProt
   package static func ==(lhs: WireDescribeLoadResponse, rhs: WireDescribeLoadResponse) -> Bool {
     if lhs.brokers != rhs.brokers {return false}
     if lhs.partitions != rhs.partitions {return false}
-    if lhs.balancing != rhs.balancing {return false}
+    if lhs.balancerStatus != rhs.balancerStatus {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -3268,7 +3264,7 @@ nonisolated extension WireDescribeLoadResponse: SwiftProtobuf.Message, SwiftProt
 
 nonisolated extension WireBrokerLoad: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".BrokerLoad"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}rack\0\u{1}leaders\0\u{1}replicas\0\u{1}bytes\0\u{3}bytes_in\0\u{3}bytes_out\0\u{1}requests\0\u{3}disk_total_bytes\0\u{3}disk_free_bytes\0\u{3}heard_ms\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}rack\0\u{1}leaders\0\u{1}replicas\0\u{1}bytes\0\u{3}bytes_in\0\u{3}bytes_out\0\u{1}requests\0\u{3}disk_total_bytes\0\u{3}disk_free_bytes\0\u{3}report_age_ms\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3286,7 +3282,7 @@ nonisolated extension WireBrokerLoad: SwiftProtobuf.Message, SwiftProtobuf._Mess
       case 8: try { try decoder.decodeSingularInt64Field(value: &self._requests) }()
       case 9: try { try decoder.decodeSingularInt64Field(value: &self._diskTotalBytes) }()
       case 10: try { try decoder.decodeSingularInt64Field(value: &self._diskFreeBytes) }()
-      case 11: try { try decoder.decodeSingularInt64Field(value: &self._heardMs) }()
+      case 11: try { try decoder.decodeSingularInt64Field(value: &self._reportAgeMs) }()
       default: break
       }
     }
@@ -3327,7 +3323,7 @@ nonisolated extension WireBrokerLoad: SwiftProtobuf.Message, SwiftProtobuf._Mess
     try { if let v = self._diskFreeBytes {
       try visitor.visitSingularInt64Field(value: v, fieldNumber: 10)
     } }()
-    try { if let v = self._heardMs {
+    try { if let v = self._reportAgeMs {
       try visitor.visitSingularInt64Field(value: v, fieldNumber: 11)
     } }()
     try unknownFields.traverse(visitor: &visitor)
@@ -3344,7 +3340,7 @@ nonisolated extension WireBrokerLoad: SwiftProtobuf.Message, SwiftProtobuf._Mess
     if lhs._requests != rhs._requests {return false}
     if lhs._diskTotalBytes != rhs._diskTotalBytes {return false}
     if lhs._diskFreeBytes != rhs._diskFreeBytes {return false}
-    if lhs._heardMs != rhs._heardMs {return false}
+    if lhs._reportAgeMs != rhs._reportAgeMs {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -3631,7 +3627,7 @@ nonisolated extension WireDescribeHealthRequest: SwiftProtobuf.Message, SwiftPro
 
 nonisolated extension WireDescribeHealthResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".DescribeHealthResponse"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}healthy\0\u{1}sentence\0\u{1}nodes\0\u{1}topics\0\u{1}partitions\0\u{3}under_replicated\0\u{3}under_min_isr\0\u{1}offline\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}healthy\0\u{1}summary\0\u{1}nodes\0\u{1}topics\0\u{1}partitions\0\u{3}under_replicated\0\u{3}under_min_isr\0\u{1}offline\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3640,7 +3636,7 @@ nonisolated extension WireDescribeHealthResponse: SwiftProtobuf.Message, SwiftPr
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularBoolField(value: &self._healthy) }()
-      case 2: try { try decoder.decodeSingularStringField(value: &self.sentence) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.summary) }()
       case 3: try { try decoder.decodeRepeatedMessageField(value: &self.nodes) }()
       case 4: try { try decoder.decodeSingularInt32Field(value: &self._topics) }()
       case 5: try { try decoder.decodeSingularInt32Field(value: &self._partitions) }()
@@ -3660,8 +3656,8 @@ nonisolated extension WireDescribeHealthResponse: SwiftProtobuf.Message, SwiftPr
     try { if let v = self._healthy {
       try visitor.visitSingularBoolField(value: v, fieldNumber: 1)
     } }()
-    if !self.sentence.isEmpty {
-      try visitor.visitSingularStringField(value: self.sentence, fieldNumber: 2)
+    if !self.summary.isEmpty {
+      try visitor.visitSingularStringField(value: self.summary, fieldNumber: 2)
     }
     if !self.nodes.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.nodes, fieldNumber: 3)
@@ -3686,7 +3682,7 @@ nonisolated extension WireDescribeHealthResponse: SwiftProtobuf.Message, SwiftPr
 
   package static func ==(lhs: WireDescribeHealthResponse, rhs: WireDescribeHealthResponse) -> Bool {
     if lhs._healthy != rhs._healthy {return false}
-    if lhs.sentence != rhs.sentence {return false}
+    if lhs.summary != rhs.summary {return false}
     if lhs.nodes != rhs.nodes {return false}
     if lhs._topics != rhs._topics {return false}
     if lhs._partitions != rhs._partitions {return false}
@@ -3852,7 +3848,7 @@ nonisolated extension WireDescribeChangesResponse: SwiftProtobuf.Message, SwiftP
 
 nonisolated extension WireClusterChange: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ClusterChange"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}offset\0\u{1}timestamp\0\u{1}kind\0\u{1}sentence\0\u{1}topic\0\u{1}node\0\u{3}is_trouble\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}offset\0\u{1}timestamp\0\u{1}kind\0\u{1}message\0\u{1}topic\0\u{1}node\0\u{3}is_problem\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3863,10 +3859,10 @@ nonisolated extension WireClusterChange: SwiftProtobuf.Message, SwiftProtobuf._M
       case 1: try { try decoder.decodeSingularInt64Field(value: &self._offset) }()
       case 2: try { try decoder.decodeSingularInt64Field(value: &self._timestamp) }()
       case 3: try { try decoder.decodeSingularStringField(value: &self.kind) }()
-      case 4: try { try decoder.decodeSingularStringField(value: &self.sentence) }()
+      case 4: try { try decoder.decodeSingularStringField(value: &self.message) }()
       case 5: try { try decoder.decodeSingularStringField(value: &self.topic) }()
       case 6: try { try decoder.decodeSingularInt32Field(value: &self._node) }()
-      case 7: try { try decoder.decodeSingularBoolField(value: &self.isTrouble) }()
+      case 7: try { try decoder.decodeSingularBoolField(value: &self.isProblem) }()
       default: break
       }
     }
@@ -3886,8 +3882,8 @@ nonisolated extension WireClusterChange: SwiftProtobuf.Message, SwiftProtobuf._M
     if !self.kind.isEmpty {
       try visitor.visitSingularStringField(value: self.kind, fieldNumber: 3)
     }
-    if !self.sentence.isEmpty {
-      try visitor.visitSingularStringField(value: self.sentence, fieldNumber: 4)
+    if !self.message.isEmpty {
+      try visitor.visitSingularStringField(value: self.message, fieldNumber: 4)
     }
     if !self.topic.isEmpty {
       try visitor.visitSingularStringField(value: self.topic, fieldNumber: 5)
@@ -3895,8 +3891,8 @@ nonisolated extension WireClusterChange: SwiftProtobuf.Message, SwiftProtobuf._M
     try { if let v = self._node {
       try visitor.visitSingularInt32Field(value: v, fieldNumber: 6)
     } }()
-    if self.isTrouble != false {
-      try visitor.visitSingularBoolField(value: self.isTrouble, fieldNumber: 7)
+    if self.isProblem != false {
+      try visitor.visitSingularBoolField(value: self.isProblem, fieldNumber: 7)
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -3905,10 +3901,10 @@ nonisolated extension WireClusterChange: SwiftProtobuf.Message, SwiftProtobuf._M
     if lhs._offset != rhs._offset {return false}
     if lhs._timestamp != rhs._timestamp {return false}
     if lhs.kind != rhs.kind {return false}
-    if lhs.sentence != rhs.sentence {return false}
+    if lhs.message != rhs.message {return false}
     if lhs.topic != rhs.topic {return false}
     if lhs._node != rhs._node {return false}
-    if lhs.isTrouble != rhs.isTrouble {return false}
+    if lhs.isProblem != rhs.isProblem {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -4037,8 +4033,8 @@ nonisolated extension WirePlanDrainResponse.Move: SwiftProtobuf.Message, SwiftPr
   }
 }
 
-nonisolated extension WireQuorumView: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
-  package static let protoMessageName: String = _protobuf_package + ".QuorumView"
+nonisolated extension WireQuorumStatus: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".QuorumStatus"
   package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}state\0\u{3}leader_epoch\0\u{3}leader_id\0\u{3}last_leader_id\0\u{3}log_end_offset\0\u{3}directory_id\0\u{1}voters\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
@@ -4088,7 +4084,7 @@ nonisolated extension WireQuorumView: SwiftProtobuf.Message, SwiftProtobuf._Mess
     try unknownFields.traverse(visitor: &visitor)
   }
 
-  package static func ==(lhs: WireQuorumView, rhs: WireQuorumView) -> Bool {
+  package static func ==(lhs: WireQuorumStatus, rhs: WireQuorumStatus) -> Bool {
     if lhs.state != rhs.state {return false}
     if lhs._leaderEpoch != rhs._leaderEpoch {return false}
     if lhs._leaderID != rhs._leaderID {return false}
@@ -4101,9 +4097,9 @@ nonisolated extension WireQuorumView: SwiftProtobuf.Message, SwiftProtobuf._Mess
   }
 }
 
-nonisolated extension WireKnownVoter: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
-  package static let protoMessageName: String = _protobuf_package + ".KnownVoter"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{3}directory_id\0\u{1}host\0\u{1}port\0\u{3}heard_ms\0")
+nonisolated extension WireVoterStatus: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".VoterStatus"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{3}directory_id\0\u{1}host\0\u{1}port\0\u{3}last_contact_ms\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4115,7 +4111,7 @@ nonisolated extension WireKnownVoter: SwiftProtobuf.Message, SwiftProtobuf._Mess
       case 2: try { try decoder.decodeSingularStringField(value: &self.directoryID) }()
       case 3: try { try decoder.decodeSingularStringField(value: &self.host) }()
       case 4: try { try decoder.decodeSingularInt32Field(value: &self.port) }()
-      case 5: try { try decoder.decodeSingularInt64Field(value: &self._heardMs) }()
+      case 5: try { try decoder.decodeSingularInt64Field(value: &self._lastContactMs) }()
       default: break
       }
     }
@@ -4138,18 +4134,18 @@ nonisolated extension WireKnownVoter: SwiftProtobuf.Message, SwiftProtobuf._Mess
     if self.port != 0 {
       try visitor.visitSingularInt32Field(value: self.port, fieldNumber: 4)
     }
-    try { if let v = self._heardMs {
+    try { if let v = self._lastContactMs {
       try visitor.visitSingularInt64Field(value: v, fieldNumber: 5)
     } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
-  package static func ==(lhs: WireKnownVoter, rhs: WireKnownVoter) -> Bool {
+  package static func ==(lhs: WireVoterStatus, rhs: WireVoterStatus) -> Bool {
     if lhs._id != rhs._id {return false}
     if lhs.directoryID != rhs.directoryID {return false}
     if lhs.host != rhs.host {return false}
     if lhs.port != rhs.port {return false}
-    if lhs._heardMs != rhs._heardMs {return false}
+    if lhs._lastContactMs != rhs._lastContactMs {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -5101,7 +5097,7 @@ nonisolated extension WireReplicaLogDescription: SwiftProtobuf.Message, SwiftPro
 
 nonisolated extension WireRestoreTopicRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".RestoreTopicRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}name\0\u{1}copies\0\u{3}validate_only\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}name\0\u{1}logs\0\u{3}validate_only\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -5111,7 +5107,7 @@ nonisolated extension WireRestoreTopicRequest: SwiftProtobuf.Message, SwiftProto
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularStringField(value: &self.topicID) }()
       case 2: try { try decoder.decodeSingularStringField(value: &self.name) }()
-      case 3: try { try decoder.decodeRepeatedMessageField(value: &self.copies) }()
+      case 3: try { try decoder.decodeRepeatedMessageField(value: &self.logs) }()
       case 4: try { try decoder.decodeSingularBoolField(value: &self.validateOnly) }()
       default: break
       }
@@ -5125,8 +5121,8 @@ nonisolated extension WireRestoreTopicRequest: SwiftProtobuf.Message, SwiftProto
     if !self.name.isEmpty {
       try visitor.visitSingularStringField(value: self.name, fieldNumber: 2)
     }
-    if !self.copies.isEmpty {
-      try visitor.visitRepeatedMessageField(value: self.copies, fieldNumber: 3)
+    if !self.logs.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.logs, fieldNumber: 3)
     }
     if self.validateOnly != false {
       try visitor.visitSingularBoolField(value: self.validateOnly, fieldNumber: 4)
@@ -5137,15 +5133,15 @@ nonisolated extension WireRestoreTopicRequest: SwiftProtobuf.Message, SwiftProto
   package static func ==(lhs: WireRestoreTopicRequest, rhs: WireRestoreTopicRequest) -> Bool {
     if lhs.topicID != rhs.topicID {return false}
     if lhs.name != rhs.name {return false}
-    if lhs.copies != rhs.copies {return false}
+    if lhs.logs != rhs.logs {return false}
     if lhs.validateOnly != rhs.validateOnly {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
 }
 
-nonisolated extension WireRestoreTopicRequest.Copy: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
-  package static let protoMessageName: String = WireRestoreTopicRequest.protoMessageName + ".Copy"
+nonisolated extension WireRestoreTopicRequest.ReplicaLog: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = WireRestoreTopicRequest.protoMessageName + ".ReplicaLog"
   package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}partition\0\u{3}broker_id\0\u{3}last_leader_epoch\0\u{3}log_end_offset\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
@@ -5179,7 +5175,7 @@ nonisolated extension WireRestoreTopicRequest.Copy: SwiftProtobuf.Message, Swift
     try unknownFields.traverse(visitor: &visitor)
   }
 
-  package static func ==(lhs: WireRestoreTopicRequest.Copy, rhs: WireRestoreTopicRequest.Copy) -> Bool {
+  package static func ==(lhs: WireRestoreTopicRequest.ReplicaLog, rhs: WireRestoreTopicRequest.ReplicaLog) -> Bool {
     if lhs.partition != rhs.partition {return false}
     if lhs.brokerID != rhs.brokerID {return false}
     if lhs.lastLeaderEpoch != rhs.lastLeaderEpoch {return false}

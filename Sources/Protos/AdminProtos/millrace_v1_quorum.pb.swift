@@ -68,7 +68,7 @@ package nonisolated struct WireDescribeQuorumResponse: Sendable {
 
   package var observers: [WireQuorumReplica] = []
 
-  /// The first offset the leader's log still has.
+  /// The leader's log start offset.
   package var logStartOffset: Int64 {
     get {_logStartOffset ?? 0}
     set {_logStartOffset = newValue}
@@ -87,7 +87,7 @@ package nonisolated struct WireDescribeQuorumResponse: Sendable {
   /// Clears the value of `logEndOffset`. Subsequent reads from it will return its default value.
   package mutating func clearLogEndOffset() {self._logEndOffset = nil}
 
-  /// The leader's newest snapshot.
+  /// The leader's latest snapshot.
   package var snapshot: WireSnapshotDescription {
     get {_snapshot ?? WireSnapshotDescription()}
     set {_snapshot = newValue}
@@ -114,7 +114,7 @@ package nonisolated struct WireSnapshotDescription: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Exclusive end of the records that it replaces.
+  /// The exclusive end offset of the records that the snapshot covers.
   package var endOffset: Int64 {
     get {_endOffset ?? 0}
     set {_endOffset = newValue}
@@ -165,7 +165,7 @@ package nonisolated struct WireQuorumReplica: Sendable {
   /// Clears the value of `id`. Subsequent reads from it will return its default value.
   package mutating func clearID() {self._id = nil}
 
-  /// The id of its metadata log directory; empty when not known.
+  /// The id of the replica's metadata log directory; empty if unknown.
   package var directoryID: String = String()
 
   package var logEndOffset: Int64 {
@@ -177,7 +177,7 @@ package nonisolated struct WireQuorumReplica: Sendable {
   /// Clears the value of `logEndOffset`. Subsequent reads from it will return its default value.
   package mutating func clearLogEndOffset() {self._logEndOffset = nil}
 
-  /// Records it is behind the leader.
+  /// The number of records by which the replica trails the leader.
   package var lag: Int64 {
     get {_lag ?? 0}
     set {_lag = newValue}
@@ -187,7 +187,7 @@ package nonisolated struct WireQuorumReplica: Sendable {
   /// Clears the value of `lag`. Subsequent reads from it will return its default value.
   package mutating func clearLag() {self._lag = nil}
 
-  /// Milliseconds since 1970; absent when never seen by this leader.
+  /// Milliseconds since the Unix epoch; absent if the replica has never fetched from this leader.
   package var lastFetchTimestamp: Int64 {
     get {_lastFetchTimestamp ?? 0}
     set {_lastFetchTimestamp = newValue}
@@ -197,7 +197,7 @@ package nonisolated struct WireQuorumReplica: Sendable {
   /// Clears the value of `lastFetchTimestamp`. Subsequent reads from it will return its default value.
   package mutating func clearLastFetchTimestamp() {self._lastFetchTimestamp = nil}
 
-  /// When it last held everything the leader then had.
+  /// When the replica was last fully caught up with the leader.
   package var lastCaughtUpTimestamp: Int64 {
     get {_lastCaughtUpTimestamp ?? 0}
     set {_lastCaughtUpTimestamp = newValue}
@@ -236,14 +236,14 @@ package nonisolated struct WireAddVoterRequest: Sendable {
   /// Clears the value of `id`. Subsequent reads from it will return its default value.
   package mutating func clearID() {self._id = nil}
 
-  /// The id of its metadata log directory; may be left out while one observer only has this node id.
+  /// The id of the controller's metadata log directory. Optional if only one observer has this node id.
   package var directoryID: String = String()
 
   package var host: String = String()
 
   package var port: Int32 = 0
 
-  /// Skips the check that the live, caught-up voters are a majority afterwards.
+  /// Skips the check that the live, caught-up voters remain a majority.
   package var force: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -279,10 +279,10 @@ package nonisolated struct WireRemoveVoterRequest: Sendable {
   /// Clears the value of `id`. Subsequent reads from it will return its default value.
   package mutating func clearID() {self._id = nil}
 
-  /// May be left out; if it is given, only a voter with this directory is removed.
+  /// Optional. If set, only a voter with this directory is removed.
   package var directoryID: String = String()
 
-  /// Skips the check that the live, caught-up voters are a majority afterwards.
+  /// Skips the check that the live, caught-up voters remain a majority.
   package var force: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -343,7 +343,7 @@ package nonisolated struct WireValidateVoterChangeResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// The voters that the change would result in.
+  /// The voter set that would result from the change.
   package var voters: [WireQuorumReplica] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -356,7 +356,7 @@ package nonisolated struct WireTransferLeadershipRequest: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// The voter that should lead; the one with most of the log if left out.
+  /// The new leader. Defaults to the most up-to-date voter.
   package var to: Int32 {
     get {_to ?? 0}
     set {_to = newValue}
@@ -409,7 +409,7 @@ package nonisolated struct WireShowMetadataRequest: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Absolute; the root if empty.
+  /// An absolute path. Empty means the root.
   package var path: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -424,10 +424,10 @@ package nonisolated struct WireShowMetadataResponse: Sendable {
 
   package var path: String = String()
 
-  /// Names of what lies below, sorted; of a path that holds others.
+  /// For a directory: the sorted names of its children.
   package var entries: [String] = []
 
-  /// JSON; of a path that holds a value.
+  /// For a leaf: its value as JSON.
   package var value: String {
     get {_value ?? String()}
     set {_value = newValue}
@@ -437,7 +437,7 @@ package nonisolated struct WireShowMetadataResponse: Sendable {
   /// Clears the value of `value`. Subsequent reads from it will return its default value.
   package mutating func clearValue() {self._value = nil}
 
-  /// Exclusive end of the committed records that this is the result of.
+  /// The exclusive end offset of the committed records that this response reflects.
   package var offset: Int64 {
     get {_offset ?? 0}
     set {_offset = newValue}
@@ -460,7 +460,7 @@ package nonisolated struct WireDumpMetadataRequest: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// The log's start if left out.
+  /// Defaults to the log start offset.
   package var fromOffset: Int64 {
     get {_fromOffset ?? 0}
     set {_fromOffset = newValue}
@@ -470,7 +470,7 @@ package nonisolated struct WireDumpMetadataRequest: Sendable {
   /// Clears the value of `fromOffset`. Subsequent reads from it will return its default value.
   package mutating func clearFromOffset() {self._fromOffset = nil}
 
-  /// 1000 if left out; there may be fewer in one answer.
+  /// Defaults to 1,000. A response may contain fewer.
   package var maxRecords: Int32 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -487,7 +487,7 @@ package nonisolated struct WireDumpMetadataResponse: Sendable {
 
   package var records: [WireDumpedRecord] = []
 
-  /// Where to go on; equal to `high_watermark` at the end.
+  /// The `from_offset` for the next request. Equals `high_watermark` at the end of the log.
   package var nextOffset: Int64 {
     get {_nextOffset ?? 0}
     set {_nextOffset = newValue}
@@ -547,7 +547,7 @@ package nonisolated struct WireDumpedRecord: Sendable {
   /// Clears the value of `epoch`. Subsequent reads from it will return its default value.
   package mutating func clearEpoch() {self._epoch = nil}
 
-  /// When the leader appended it, in milliseconds since 1970.
+  /// When the leader appended the record, in milliseconds since the Unix epoch.
   package var timestamp: Int64 {
     get {_timestamp ?? 0}
     set {_timestamp = newValue}
@@ -557,10 +557,10 @@ package nonisolated struct WireDumpedRecord: Sendable {
   /// Clears the value of `timestamp`. Subsequent reads from it will return its default value.
   package mutating func clearTimestamp() {self._timestamp = nil}
 
-  /// "partitionChange", "leaderChange" ...
+  /// The record type, such as "partitionChange" or "leaderChange".
   package var type: String = String()
 
-  /// JSON.
+  /// The record as JSON.
   package var value: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()

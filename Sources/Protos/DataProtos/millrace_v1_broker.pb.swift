@@ -25,7 +25,7 @@ fileprivate nonisolated struct _GeneratedWithProtocGenSwiftVersion: SwiftProtobu
   typealias Version = _2
 }
 
-/// Which replicas must hold the records before the answer. Unset means all.
+/// The replicas that must have the records before the broker responds. Defaults to ACKS_ALL.
 package nonisolated enum WireAcks: SwiftProtobuf.Enum, Swift.CaseIterable {
   package typealias RawValue = Int
   case unspecified // = 0
@@ -68,15 +68,15 @@ package nonisolated enum WireAcks: SwiftProtobuf.Enum, Swift.CaseIterable {
 
 }
 
-/// Which records of transactions are read. Unset means uncommitted.
+/// The isolation level for transactional records. Defaults to ISOLATION_READ_UNCOMMITTED.
 package nonisolated enum WireIsolation: SwiftProtobuf.Enum, Swift.CaseIterable {
   package typealias RawValue = Int
   case unspecified // = 0
 
-  /// All records that every in-sync replica holds, those of open and aborted transactions too.
+  /// All records below the high watermark, including those of open and aborted transactions.
   case readUncommitted // = 1
 
-  /// Only up to where the oldest open transaction begins, and nothing of aborted ones.
+  /// Only records below the last stable offset, excluding those of aborted transactions.
   case readCommitted // = 2
   case UNRECOGNIZED(Int)
 
@@ -126,8 +126,8 @@ package nonisolated struct WireInitProducerIdResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Begin with epoch 0 and sequence 0 in each partition. After an error about the sequence go on with the
-  /// next epoch, and with sequence 0 again.
+  /// Start with epoch 0 and sequence 0 in each partition. After a sequence error, bump the epoch and restart at sequence
+  /// 0.
   package var producerID: Int64 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -140,10 +140,10 @@ package nonisolated struct WireMetadataRequest: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Names of the topics to describe; none means all.
+  /// The topics to describe. Empty means all topics.
   package var topics: [String] = []
 
-  /// Leave the topics out, describe only the cluster.
+  /// Omits the topics and describes only the brokers.
   package var brokersOnly: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -158,7 +158,7 @@ package nonisolated struct WireMetadataResponse: Sendable {
 
   package var clusterID: String = String()
 
-  /// Id of the active controller; absent while there is none.
+  /// The id of the active controller; absent if there is none.
   package var controllerID: Int32 {
     get {_controllerID ?? 0}
     set {_controllerID = newValue}
@@ -172,8 +172,8 @@ package nonisolated struct WireMetadataResponse: Sendable {
 
   package var topics: [WireTopicMetadata] = []
 
-  /// As in FetchResponse: this broker may not know the newest leaders, so ask another one too.
-  package var unconfirmedMs: Int64 = 0
+  /// See `FetchResponse.staleness_ms`. If nonzero, the leaders may be out of date; query another broker as well.
+  package var stalenessMs: Int64 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -182,7 +182,7 @@ package nonisolated struct WireMetadataResponse: Sendable {
   fileprivate var _controllerID: Int32? = nil
 }
 
-/// A live broker and the address at which clients reach it.
+/// A live broker and its advertised address.
 package nonisolated struct WireBrokerNode: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -221,13 +221,13 @@ package nonisolated struct WireTopicMetadata: Sendable {
 
   package var partitions: [WirePartitionMetadata] = []
 
-  /// Kafka's name of what is wrong with this topic, such as UNKNOWN_TOPIC_OR_PARTITION.
+  /// The Kafka error name, such as UNKNOWN_TOPIC_OR_PARTITION; empty on success.
   package var error: String = String()
 
-  /// Brokers keep the topic for themselves: clients may read it, and not write to it.
+  /// True for an internal topic, which clients may read but not write.
   package var isInternal: Bool = false
 
-  /// With TOPIC_AUTHORIZATION_FAILED: what to do.
+  /// Set with TOPIC_AUTHORIZATION_FAILED; explains how to get access.
   package var errorMessage: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -274,17 +274,15 @@ package nonisolated struct WirePartitionMetadata: Sendable {
 
   package var eligibleLeaderReplicas: [Int32] = []
 
-  /// Replicas that can't serve: their broker is not live, or can't use this log, because of a log
-  /// directory that failed or of damaged records.
+  /// Replicas whose broker is down, whose log directory has failed, or whose log is corrupt.
   package var offlineReplicas: [Int32] = []
 
-  /// While the partition is reassigned: the replicas that it is to have in the end, and those of `replicas` that
-  /// were added for it.
+  /// During a reassignment: the target replicas, and the members of `replicas` that are being added.
   package var targetReplicas: [Int32] = []
 
   package var addingReplicas: [Int32] = []
 
-  /// An operator has chosen the replicas, and the cluster does not change them by itself.
+  /// True if an operator chose the replicas. The cluster does not reassign a pinned partition automatically.
   package var pinned: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -303,7 +301,7 @@ package nonisolated struct WireProduceRequest: Sendable {
 
   package var topic: String = String()
 
-  /// Required with `record_batches`; otherwise chosen by the key's hash, or evenly without a key.
+  /// Required with `record_batches`. Otherwise defaults to the key's hash; records without a key are spread evenly.
   package var partition: Int32 {
     get {_partition ?? 0}
     set {_partition = newValue}
@@ -315,17 +313,17 @@ package nonisolated struct WireProduceRequest: Sendable {
 
   package var acks: WireAcks = .unspecified
 
-  /// How long to wait for the other replicas; 30 s when 0.
+  /// How long to wait for the followers. Defaults to 30 s.
   package var timeoutMs: Int32 = 0
 
-  /// The readable form, for JSON and for small clients: 100,000 records and headers at most.
+  /// Individual records, for JSON and simple clients. At most 100,000 records and headers in total.
   package var records: [WireRecord] = []
 
-  /// The records are part of this producer's open transaction, which begins if there is none: see transactions.proto.
+  /// Adds the records to this producer's open transaction, starting one if necessary. See transactions.proto.
   package var transactionalID: String = String()
 
-  /// With these the leader numbers the records as this producer's next ones, so that the client needs no sequences; a
-  /// request that is sent again writes them again. Batches that have their numbers leave these out.
+  /// If set, the leader assigns this producer's next sequence numbers to the records, so that the client need not track
+  /// them. A retried request then writes duplicates. Omit these fields for batches that carry sequence numbers.
   package var producerID: Int64 {
     get {_producerID ?? 0}
     set {_producerID = newValue}
@@ -337,7 +335,8 @@ package nonisolated struct WireProduceRequest: Sendable {
 
   package var producerEpoch: Int32 = 0
 
-  /// Append only if the partition ends at this offset; else OFFSET_OUT_OF_RANGE says where it ends. Needs `partition`.
+  /// Appends only if this is the log end offset. Otherwise fails with OFFSET_OUT_OF_RANGE, whose message has the actual
+  /// offset. Requires `partition`.
   package var expectedEndOffset: Int64 {
     get {_expectedEndOffset ?? 0}
     set {_expectedEndOffset = newValue}
@@ -347,8 +346,8 @@ package nonisolated struct WireProduceRequest: Sendable {
   /// Clears the value of `expectedEndOffset`. Subsequent reads from it will return its default value.
   package mutating func clearExpectedEndOffset() {self._expectedEndOffset = nil}
 
-  /// Append only if this is the sequence of the last record of `producer_id` in this epoch, -1 for none; else
-  /// OUT_OF_ORDER_SEQUENCE_NUMBER says which it is. Needs `partition`.
+  /// Appends only if this is the last sequence number of `producer_id` in this epoch (-1 for none). Otherwise fails with
+  /// OUT_OF_ORDER_SEQUENCE_NUMBER, whose message has the actual number. Requires `partition`.
   package var expectedLastSequence: Int32 {
     get {_expectedLastSequence ?? 0}
     set {_expectedLastSequence = newValue}
@@ -358,9 +357,8 @@ package nonisolated struct WireProduceRequest: Sendable {
   /// Clears the value of `expectedLastSequence`. Subsequent reads from it will return its default value.
   package mutating func clearExpectedLastSequence() {self._expectedLastSequence = nil}
 
-  /// The compact form: one or more record batches v2 (magic 2). Excludes `records`. Compressed ones
-  /// together may have 64 MiB of records.
-  /// The last field, so that its bytes end the message.
+  /// One or more Kafka record batches v2 (magic 2). Mutually exclusive with `records`. Compressed batches may expand to
+  /// at most 64 MiB in total. This must remain the last field, so that its bytes end the encoded message.
   package var recordBatches: Data = Data()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -399,7 +397,7 @@ package nonisolated struct WireProduceResult: Sendable {
   /// Clears the value of `partition`. Subsequent reads from it will return its default value.
   package mutating func clearPartition() {self._partition = nil}
 
-  /// Offset of the first record. Absent with ACKS_NONE, or when `error` is set.
+  /// The offset of the first record. Absent with ACKS_NONE, or when `error` is set.
   package var baseOffset: Int64 {
     get {_baseOffset ?? 0}
     set {_baseOffset = newValue}
@@ -411,12 +409,12 @@ package nonisolated struct WireProduceResult: Sendable {
 
   package var count: Int32 = 0
 
-  /// Set when this partition's records failed while another's succeeded.
+  /// Set if the write to this partition failed while a write to another partition succeeded.
   package var error: String = String()
 
   package var message: String = String()
 
-  /// The records' timestamp, in milliseconds since 1970, where message.timestamp.type is LogAppendTime.
+  /// The append time in milliseconds since the Unix epoch, if message.timestamp.type is LogAppendTime.
   package var timestamp: Int64 {
     get {_timestamp ?? 0}
     set {_timestamp = newValue}
@@ -440,7 +438,7 @@ package nonisolated struct WireRecord: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Absent in a request means none.
+  /// Absent means a null key.
   package var key: WirePayload {
     get {_key ?? WirePayload()}
     set {_key = newValue}
@@ -450,7 +448,7 @@ package nonisolated struct WireRecord: Sendable {
   /// Clears the value of `key`. Subsequent reads from it will return its default value.
   package mutating func clearKey() {self._key = nil}
 
-  /// Absent means none: a tombstone in a compacted topic.
+  /// Absent means a null value, which is a tombstone in a compacted topic.
   package var value: WirePayload {
     get {_value ?? WirePayload()}
     set {_value = newValue}
@@ -462,7 +460,7 @@ package nonisolated struct WireRecord: Sendable {
 
   package var headers: [WireHeader] = []
 
-  /// Milliseconds since 1970; the time of arrival when absent.
+  /// Milliseconds since the Unix epoch. Defaults to the time at which the broker receives the record.
   package var timestamp: Int64 {
     get {_timestamp ?? 0}
     set {_timestamp = newValue}
@@ -472,7 +470,7 @@ package nonisolated struct WireRecord: Sendable {
   /// Clears the value of `timestamp`. Subsequent reads from it will return its default value.
   package mutating func clearTimestamp() {self._timestamp = nil}
 
-  /// Set in answers only.
+  /// Set only in responses.
   package var offset: Int64 {
     get {_offset ?? 0}
     set {_offset = newValue}
@@ -492,7 +490,7 @@ package nonisolated struct WireRecord: Sendable {
   fileprivate var _offset: Int64? = nil
 }
 
-/// Bytes, in whichever form is easiest to write. Answers use `text` for valid UTF-8, else `bytes`.
+/// A byte string in one of three representations. Responses use `text` for valid UTF-8 and `bytes` otherwise.
 package nonisolated struct WirePayload: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -516,8 +514,7 @@ package nonisolated struct WirePayload: Sendable {
     set {form = .bytes(newValue)}
   }
 
-  /// Stored as JSON text on one line. In a JSON request it is kept as it was sent, every digit of it;
-  /// in protobuf its numbers are doubles.
+  /// Stored as single-line JSON text. A JSON request preserves numbers exactly; in protobuf they are doubles.
   package var json: SwiftProtobuf.Google_Protobuf_Value {
     get {
       if case .json(let v)? = form {return v}
@@ -531,8 +528,7 @@ package nonisolated struct WirePayload: Sendable {
   package nonisolated enum OneOf_Form: Equatable, Sendable {
     case text(String)
     case bytes(Data)
-    /// Stored as JSON text on one line. In a JSON request it is kept as it was sent, every digit of it;
-    /// in protobuf its numbers are doubles.
+    /// Stored as single-line JSON text. A JSON request preserves numbers exactly; in protobuf they are doubles.
     case json(SwiftProtobuf.Google_Protobuf_Value)
 
   }
@@ -572,19 +568,19 @@ package nonisolated struct WireFetchRequest: Sendable {
 
   package var partition: Int32 = 0
 
-  /// The first offset wanted.
+  /// The first offset to fetch.
   package var offset: Int64 = 0
 
-  /// Answer as soon as this many bytes are there; 1 when 0.
+  /// The broker responds as soon as this many bytes are available. Defaults to 1.
   package var minBytes: Int32 = 0
 
-  /// Stop after the first batch that reaches this; 1 MiB when 0. The first batch always comes whole.
+  /// A soft limit: the response ends with the batch that reaches it, and batches are never split. Defaults to 1 MiB.
   package var maxBytes: Int32 = 0
 
-  /// Answer after this time in any case; at once when 0.
+  /// The maximum time to wait for `min_bytes`. With 0, the broker responds immediately.
   package var maxWaitMs: Int32 = 0
 
-  /// The leader epoch the client knows, to be refused by another one (KIP-320).
+  /// The leader epoch that the client knows. A broker with a different epoch rejects the request (KIP-320).
   package var currentLeaderEpoch: Int32 {
     get {_currentLeaderEpoch ?? 0}
     set {_currentLeaderEpoch = newValue}
@@ -594,32 +590,30 @@ package nonisolated struct WireFetchRequest: Sendable {
   /// Clears the value of `currentLeaderEpoch`. Subsequent reads from it will return its default value.
   package mutating func clearCurrentLeaderEpoch() {self._currentLeaderEpoch = nil}
 
-  /// Answer `records` instead of `record_batches`. Always on for JSON.
-  package var readable: Bool = false
+  /// Returns `records` instead of `record_batches`. Always enabled for JSON.
+  package var decodeRecords: Bool = false
 
   package var isolation: WireIsolation = .unspecified
 
-  /// The leader epoch of the last record that was read before `offset`. If the log does not have that record
-  /// any more, after an unclean election, the answer is OFFSET_OUT_OF_RANGE instead of other records.
-  package var lastReadEpoch: Int32 {
-    get {_lastReadEpoch ?? 0}
-    set {_lastReadEpoch = newValue}
+  /// The leader epoch of the last record read before `offset`, for truncation detection. If an unclean election has
+  /// removed that record, the request fails with OFFSET_OUT_OF_RANGE.
+  package var lastFetchedEpoch: Int32 {
+    get {_lastFetchedEpoch ?? 0}
+    set {_lastFetchedEpoch = newValue}
   }
-  /// Returns true if `lastReadEpoch` has been explicitly set.
-  package var hasLastReadEpoch: Bool {self._lastReadEpoch != nil}
-  /// Clears the value of `lastReadEpoch`. Subsequent reads from it will return its default value.
-  package mutating func clearLastReadEpoch() {self._lastReadEpoch = nil}
+  /// Returns true if `lastFetchedEpoch` has been explicitly set.
+  package var hasLastFetchedEpoch: Bool {self._lastFetchedEpoch != nil}
+  /// Clears the value of `lastFetchedEpoch`. Subsequent reads from it will return its default value.
+  package mutating func clearLastFetchedEpoch() {self._lastFetchedEpoch = nil}
 
-  /// Where the reader is, by the names that `broker.rack` uses. The answer may then name a replica nearer to it.
+  /// The consumer's rack, as in `broker.rack`. If set, the response may name a preferred read replica.
   package var rack: String = String()
 
-  /// Read from the broker that is asked, though another one leads the partition (KIP-392): it serves what it knows
-  /// to be committed.
+  /// Allows a follower to serve the fetch, up to its own high watermark (KIP-392).
   package var fromReplica: Bool = false
 
-  /// Answer only once everything below this offset is committed, as far as the broker that is asked knows, to read
-  /// one's own writes from any replica. If it does not learn of that within `max_wait_ms`, the answer is
-  /// REQUEST_TIMED_OUT.
+  /// Waits until the broker's high watermark reaches this offset, which provides read-your-writes on any replica. Fails
+  /// with REQUEST_TIMED_OUT if that takes longer than `max_wait_ms`.
   package var minHighWatermark: Int64 {
     get {_minHighWatermark ?? 0}
     set {_minHighWatermark = newValue}
@@ -634,12 +628,12 @@ package nonisolated struct WireFetchRequest: Sendable {
   package init() {}
 
   fileprivate var _currentLeaderEpoch: Int32? = nil
-  fileprivate var _lastReadEpoch: Int32? = nil
+  fileprivate var _lastFetchedEpoch: Int32? = nil
   fileprivate var _minHighWatermark: Int64? = nil
 }
 
-/// The producer's transactional records from `first_offset` up to `last_offset`, where the marker lies
-/// that says so, are to be left out.
+/// An aborted transaction. Skip the producer's transactional records from `first_offset` to the abort marker at
+/// `last_offset`.
 package nonisolated struct WireAbortedTransaction: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -661,7 +655,7 @@ package nonisolated struct WireFetchResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// The end, exclusive, of what is committed and may be read.
+  /// The exclusive end of the committed records.
   package var highWatermark: Int64 {
     get {_highWatermark ?? 0}
     set {_highWatermark = newValue}
@@ -689,10 +683,10 @@ package nonisolated struct WireFetchResponse: Sendable {
   /// Clears the value of `leaderEpoch`. Subsequent reads from it will return its default value.
   package mutating func clearLeaderEpoch() {self._leaderEpoch = nil}
 
-  /// With `readable`: the records from `offset` on, until they reach `max_bytes`, 8 MiB or 10,000.
+  /// With `decode_records`: the records from `offset` on, up to `max_bytes`, 8 MiB or 10,000 records.
   package var records: [WireRecord] = []
 
-  /// With ISOLATION_READ_COMMITTED: where the oldest open transaction begins, or else the high watermark.
+  /// With ISOLATION_READ_COMMITTED: the first offset of the oldest open transaction, or else the high watermark.
   package var lastStableOffset: Int64 {
     get {_lastStableOffset ?? 0}
     set {_lastStableOffset = newValue}
@@ -702,11 +696,11 @@ package nonisolated struct WireFetchResponse: Sendable {
   /// Clears the value of `lastStableOffset`. Subsequent reads from it will return its default value.
   package mutating func clearLastStableOffset() {self._lastStableOffset = nil}
 
-  /// With ISOLATION_READ_COMMITTED: those whose records may be in `record_batches`, by the offsets of
-  /// their markers. From `records` they are left out already.
+  /// With ISOLATION_READ_COMMITTED: the aborted transactions that may overlap `record_batches`, sorted by marker offset.
+  /// `records` is already filtered.
   package var abortedTransactions: [WireAbortedTransaction] = []
 
-  /// With `readable`: where to go on, past what is not shown; absent when nothing is there.
+  /// With `decode_records`: the next offset to fetch, which skips filtered records. Absent if nothing was read.
   package var nextOffset: Int64 {
     get {_nextOffset ?? 0}
     set {_nextOffset = newValue}
@@ -716,14 +710,12 @@ package nonisolated struct WireFetchResponse: Sendable {
   /// Clears the value of `nextOffset`. Subsequent reads from it will return its default value.
   package mutating func clearNextOffset() {self._nextOffset = nil}
 
-  /// How long ago, in milliseconds, an active controller last confirmed that this broker is alive: set once
-  /// that is longer than a session (broker.session.timeout.ms), else 0. Then the partition may have got
-  /// another leader, with newer records; what is answered is committed all the same. Other brokers know,
-  /// unless they are unconfirmed too: no controller may be there at all.
-  package var unconfirmedMs: Int64 = 0
+  /// Milliseconds since the active controller last acknowledged this broker's heartbeat, or 0 while that is within
+  /// broker.session.timeout.ms. If nonzero, the returned records are still committed, but the partition may have a new
+  /// leader with newer records. Query other brokers; if they are stale too, there may be no active controller.
+  package var stalenessMs: Int64 = 0
 
-  /// The broker whose replica suits the reader better: ask it for what comes next, with `from_replica`. Absent if that
-  /// is the one that answers.
+  /// The broker to send further fetches to, with `from_replica`. Absent if the responding broker is the best choice.
   package var preferredReadReplica: Int32 {
     get {_preferredReadReplica ?? 0}
     set {_preferredReadReplica = newValue}
@@ -733,7 +725,7 @@ package nonisolated struct WireFetchResponse: Sendable {
   /// Clears the value of `preferredReadReplica`. Subsequent reads from it will return its default value.
   package mutating func clearPreferredReadReplica() {self._preferredReadReplica = nil}
 
-  /// Otherwise whole record batches v2, the first of which contains `offset`: skip what is before it.
+  /// Without `decode_records`: complete record batches v2. The first one contains `offset`; skip the records before it.
   package var recordBatches: Data = Data()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -777,7 +769,7 @@ package nonisolated struct WireListOffsetsRequest: Sendable {
     set {position = .latest(newValue)}
   }
 
-  /// The first record with this timestamp or a later one, in milliseconds since 1970.
+  /// The first record at or after this timestamp, in milliseconds since the Unix epoch.
   package var timestamp: Int64 {
     get {
       if case .timestamp(let v)? = position {return v}
@@ -786,7 +778,7 @@ package nonisolated struct WireListOffsetsRequest: Sendable {
     set {position = .timestamp(newValue)}
   }
 
-  /// The first record at this offset or after it: asks for its timestamp.
+  /// The first record at or after this offset. Use this to look up a record's timestamp.
   package var atOffset: Int64 {
     get {
       if case .atOffset(let v)? = position {return v}
@@ -795,13 +787,13 @@ package nonisolated struct WireListOffsetsRequest: Sendable {
     set {position = .atOffset(newValue)}
   }
 
-  /// The first of the records with the largest timestamp, which need not be the last one.
-  package var newest: Bool {
+  /// The first record with the largest timestamp, which is not necessarily the last record.
+  package var maxTimestamp: Bool {
     get {
-      if case .newest(let v)? = position {return v}
+      if case .maxTimestamp(let v)? = position {return v}
       return false
     }
-    set {position = .newest(newValue)}
+    set {position = .maxTimestamp(newValue)}
   }
 
   package var currentLeaderEpoch: Int32 {
@@ -813,7 +805,7 @@ package nonisolated struct WireListOffsetsRequest: Sendable {
   /// Clears the value of `currentLeaderEpoch`. Subsequent reads from it will return its default value.
   package mutating func clearCurrentLeaderEpoch() {self._currentLeaderEpoch = nil}
 
-  /// With ISOLATION_READ_COMMITTED `latest`, `newest` and `timestamp` end at the last stable offset.
+  /// With ISOLATION_READ_COMMITTED, `latest`, `max_timestamp` and `timestamp` stop at the last stable offset.
   package var isolation: WireIsolation = .unspecified
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -823,12 +815,12 @@ package nonisolated struct WireListOffsetsRequest: Sendable {
     case earliest(Bool)
     /// The high watermark.
     case latest(Bool)
-    /// The first record with this timestamp or a later one, in milliseconds since 1970.
+    /// The first record at or after this timestamp, in milliseconds since the Unix epoch.
     case timestamp(Int64)
-    /// The first record at this offset or after it: asks for its timestamp.
+    /// The first record at or after this offset. Use this to look up a record's timestamp.
     case atOffset(Int64)
-    /// The first of the records with the largest timestamp, which need not be the last one.
-    case newest(Bool)
+    /// The first record with the largest timestamp, which is not necessarily the last record.
+    case maxTimestamp(Bool)
 
   }
 
@@ -842,7 +834,7 @@ package nonisolated struct WireListOffsetsResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Absent when no committed record has that timestamp, or that offset, or a later one.
+  /// Absent if no committed record is at or after the requested timestamp or offset.
   package var offset: Int64 {
     get {_offset ?? 0}
     set {_offset = newValue}
@@ -870,8 +862,8 @@ package nonisolated struct WireListOffsetsResponse: Sendable {
   /// Clears the value of `leaderEpoch`. Subsequent reads from it will return its default value.
   package mutating func clearLeaderEpoch() {self._leaderEpoch = nil}
 
-  /// As in FetchResponse: there may be newer records at another leader.
-  package var unconfirmedMs: Int64 = 0
+  /// See `FetchResponse.staleness_ms`. If nonzero, a new leader may have newer records.
+  package var stalenessMs: Int64 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -882,7 +874,7 @@ package nonisolated struct WireListOffsetsResponse: Sendable {
   fileprivate var _leaderEpoch: Int32? = nil
 }
 
-/// A record is a hit if it meets all conditions that are given; without any, every record is one.
+/// A record matches if it meets every condition that is set. Without conditions, all records match.
 package nonisolated struct WireSearchRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -892,7 +884,7 @@ package nonisolated struct WireSearchRequest: Sendable {
 
   package var partition: Int32 = 0
 
-  /// The whole key, as `text` or `bytes`.
+  /// Matches the exact key, given as `text` or `bytes`.
   package var key: WirePayload {
     get {_key ?? WirePayload()}
     set {_key = newValue}
@@ -902,7 +894,7 @@ package nonisolated struct WireSearchRequest: Sendable {
   /// Clears the value of `key`. Subsequent reads from it will return its default value.
   package mutating func clearKey() {self._key = nil}
 
-  /// The record has a header of this name; with `header_value`, one that has this whole value.
+  /// Matches records with a header of this name and, if `header_value` is set, with exactly that value.
   package var headerName: String = String()
 
   package var headerValue: WirePayload {
@@ -914,13 +906,13 @@ package nonisolated struct WireSearchRequest: Sendable {
   /// Clears the value of `headerValue`. Subsequent reads from it will return its default value.
   package mutating func clearHeaderValue() {self._headerValue = nil}
 
-  /// These bytes are somewhere in the key or in the value. Upper and lower case differ.
+  /// Matches a case-sensitive substring of the key or the value.
   package var text: String = String()
 
-  /// The value is JSON that has something at this path: `customer.id`, `$.items[0].sku`, `items[*].sku`, `["a.b"]`.
+  /// Matches JSON values in which this path exists: `customer.id`, `$.items[0].sku`, `items[*].sku`, `["a.b"]`.
   package var jsonPath: String = String()
 
-  /// What is at `json_path` is a string with this text, or is a number, `true`, `false` or `null` written so.
+  /// The value required at `json_path`: the contents of a string, or the literal text of a number, boolean or `null`.
   package var jsonValue: String {
     get {_jsonValue ?? String()}
     set {_jsonValue = newValue}
@@ -930,8 +922,8 @@ package nonisolated struct WireSearchRequest: Sendable {
   /// Clears the value of `jsonValue`. Subsequent reads from it will return its default value.
   package mutating func clearJsonValue() {self._jsonValue = nil}
 
-  /// The record's timestamp, in milliseconds since 1970; the end is exclusive. Timestamps need not be in order, so
-  /// `to_time` does not end a search early; `to_offset` does.
+  /// The timestamp range in milliseconds since the Unix epoch; the end is exclusive. Timestamps may be out of order, so
+  /// `to_time` does not end the scan early; `to_offset` does.
   package var fromTime: Int64 {
     get {_fromTime ?? 0}
     set {_fromTime = newValue}
@@ -950,7 +942,7 @@ package nonisolated struct WireSearchRequest: Sendable {
   /// Clears the value of `toTime`. Subsequent reads from it will return its default value.
   package mutating func clearToTime() {self._toTime = nil}
 
-  /// The record's offset; the end is exclusive. Offsets that the log does not have are no error.
+  /// The offset range; the end is exclusive. Offsets outside the log are not an error.
   package var fromOffset: Int64 {
     get {_fromOffset ?? 0}
     set {_fromOffset = newValue}
@@ -969,18 +961,18 @@ package nonisolated struct WireSearchRequest: Sendable {
   /// Clears the value of `toOffset`. Subsequent reads from it will return its default value.
   package mutating func clearToOffset() {self._toOffset = nil}
 
-  /// Unset means ISOLATION_READ_COMMITTED here.
+  /// Unlike in Fetch, defaults to ISOLATION_READ_COMMITTED.
   package var isolation: WireIsolation = .unspecified
 
-  /// The answer comes once there are so many hits; 100 when 0, and 1,000 at most.
+  /// The maximum number of hits per response. Defaults to 100; at most 1,000.
   package var maxHits: Int32 = 0
 
-  /// The key, the headers and the value of a hit together are cut to so many bytes; 4 KiB when 0, and 8 MiB at most.
-  /// A hit has 1,000 headers at most.
+  /// Truncates the key, headers and value of each hit to this total size. Defaults to 4 KiB; at most 8 MiB. A hit has at
+  /// most 1,000 headers.
   package var maxHitBytes: Int32 = 0
 
-  /// The answer comes once so many bytes of the log were looked through; 1 GiB when 0, and at most. It also comes after
-  /// a quarter of a second, and with 4 MiB of hits.
+  /// The maximum number of log bytes to scan; the default and the maximum are 1 GiB. The broker also responds after 250
+  /// ms, or once it has 4 MiB of hits.
   package var maxScanBytes: Int64 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -1001,10 +993,10 @@ package nonisolated struct WireSearchResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// By their offsets.
+  /// Sorted by offset.
   package var hits: [WireSearchHit] = []
 
-  /// The `from_offset` of the next call; absent when the search is complete.
+  /// The `from_offset` for the next request; absent when the search is complete.
   package var nextOffset: Int64 {
     get {_nextOffset ?? 0}
     set {_nextOffset = newValue}
@@ -1014,7 +1006,7 @@ package nonisolated struct WireSearchResponse: Sendable {
   /// Clears the value of `nextOffset`. Subsequent reads from it will return its default value.
   package mutating func clearNextOffset() {self._nextOffset = nil}
 
-  /// Where the search ends, exclusive. As `to_offset` of the next call it keeps a search from following new records.
+  /// The exclusive end of the search. Pass it as the next `to_offset` to exclude records appended in the meantime.
   package var endOffset: Int64 {
     get {_endOffset ?? 0}
     set {_endOffset = newValue}
@@ -1024,7 +1016,7 @@ package nonisolated struct WireSearchResponse: Sendable {
   /// Clears the value of `endOffset`. Subsequent reads from it will return its default value.
   package mutating func clearEndOffset() {self._endOffset = nil}
 
-  /// About how many bytes of the log this call has come past, and how many lie between `next_offset` and `end_offset`.
+  /// Approximately how many log bytes this request scanned, and how many remain from `next_offset` to `end_offset`.
   package var scannedBytes: Int64 {
     get {_scannedBytes ?? 0}
     set {_scannedBytes = newValue}
@@ -1067,10 +1059,10 @@ package nonisolated struct WireSearchHit: Sendable {
   /// Clears the value of `record`. Subsequent reads from it will return its default value.
   package mutating func clearRecord() {self._record = nil}
 
-  /// Something of the record was cut off or left out; Fetch gives all of it.
+  /// True if part of the record was omitted. Use Fetch to read the complete record.
   package var truncated: Bool = false
 
-  /// The size of the whole value; absent if there is none.
+  /// The size of the complete value; absent for a null value.
   package var valueBytes: Int32 {
     get {_valueBytes ?? 0}
     set {_valueBytes = newValue}
@@ -1186,7 +1178,7 @@ nonisolated extension WireMetadataRequest: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension WireMetadataResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".MetadataResponse"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}controller_id\0\u{1}brokers\0\u{1}topics\0\u{3}unconfirmed_ms\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}controller_id\0\u{1}brokers\0\u{1}topics\0\u{3}staleness_ms\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1198,7 +1190,7 @@ nonisolated extension WireMetadataResponse: SwiftProtobuf.Message, SwiftProtobuf
       case 2: try { try decoder.decodeSingularInt32Field(value: &self._controllerID) }()
       case 3: try { try decoder.decodeRepeatedMessageField(value: &self.brokers) }()
       case 4: try { try decoder.decodeRepeatedMessageField(value: &self.topics) }()
-      case 5: try { try decoder.decodeSingularInt64Field(value: &self.unconfirmedMs) }()
+      case 5: try { try decoder.decodeSingularInt64Field(value: &self.stalenessMs) }()
       default: break
       }
     }
@@ -1221,8 +1213,8 @@ nonisolated extension WireMetadataResponse: SwiftProtobuf.Message, SwiftProtobuf
     if !self.topics.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.topics, fieldNumber: 4)
     }
-    if self.unconfirmedMs != 0 {
-      try visitor.visitSingularInt64Field(value: self.unconfirmedMs, fieldNumber: 5)
+    if self.stalenessMs != 0 {
+      try visitor.visitSingularInt64Field(value: self.stalenessMs, fieldNumber: 5)
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1232,7 +1224,7 @@ nonisolated extension WireMetadataResponse: SwiftProtobuf.Message, SwiftProtobuf
     if lhs._controllerID != rhs._controllerID {return false}
     if lhs.brokers != rhs.brokers {return false}
     if lhs.topics != rhs.topics {return false}
-    if lhs.unconfirmedMs != rhs.unconfirmedMs {return false}
+    if lhs.stalenessMs != rhs.stalenessMs {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1763,7 +1755,7 @@ nonisolated extension WireHeader: SwiftProtobuf.Message, SwiftProtobuf._MessageI
 
 nonisolated extension WireFetchRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".FetchRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}topic\0\u{1}partition\0\u{1}offset\0\u{3}min_bytes\0\u{3}max_bytes\0\u{3}max_wait_ms\0\u{3}current_leader_epoch\0\u{1}readable\0\u{1}isolation\0\u{3}last_read_epoch\0\u{1}rack\0\u{3}from_replica\0\u{3}min_high_watermark\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}topic\0\u{1}partition\0\u{1}offset\0\u{3}min_bytes\0\u{3}max_bytes\0\u{3}max_wait_ms\0\u{3}current_leader_epoch\0\u{3}decode_records\0\u{1}isolation\0\u{3}last_fetched_epoch\0\u{1}rack\0\u{3}from_replica\0\u{3}min_high_watermark\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1778,9 +1770,9 @@ nonisolated extension WireFetchRequest: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 5: try { try decoder.decodeSingularInt32Field(value: &self.maxBytes) }()
       case 6: try { try decoder.decodeSingularInt32Field(value: &self.maxWaitMs) }()
       case 7: try { try decoder.decodeSingularInt32Field(value: &self._currentLeaderEpoch) }()
-      case 8: try { try decoder.decodeSingularBoolField(value: &self.readable) }()
+      case 8: try { try decoder.decodeSingularBoolField(value: &self.decodeRecords) }()
       case 9: try { try decoder.decodeSingularEnumField(value: &self.isolation) }()
-      case 10: try { try decoder.decodeSingularInt32Field(value: &self._lastReadEpoch) }()
+      case 10: try { try decoder.decodeSingularInt32Field(value: &self._lastFetchedEpoch) }()
       case 11: try { try decoder.decodeSingularStringField(value: &self.rack) }()
       case 12: try { try decoder.decodeSingularBoolField(value: &self.fromReplica) }()
       case 13: try { try decoder.decodeSingularInt64Field(value: &self._minHighWatermark) }()
@@ -1815,13 +1807,13 @@ nonisolated extension WireFetchRequest: SwiftProtobuf.Message, SwiftProtobuf._Me
     try { if let v = self._currentLeaderEpoch {
       try visitor.visitSingularInt32Field(value: v, fieldNumber: 7)
     } }()
-    if self.readable != false {
-      try visitor.visitSingularBoolField(value: self.readable, fieldNumber: 8)
+    if self.decodeRecords != false {
+      try visitor.visitSingularBoolField(value: self.decodeRecords, fieldNumber: 8)
     }
     if self.isolation != .unspecified {
       try visitor.visitSingularEnumField(value: self.isolation, fieldNumber: 9)
     }
-    try { if let v = self._lastReadEpoch {
+    try { if let v = self._lastFetchedEpoch {
       try visitor.visitSingularInt32Field(value: v, fieldNumber: 10)
     } }()
     if !self.rack.isEmpty {
@@ -1844,9 +1836,9 @@ nonisolated extension WireFetchRequest: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.maxBytes != rhs.maxBytes {return false}
     if lhs.maxWaitMs != rhs.maxWaitMs {return false}
     if lhs._currentLeaderEpoch != rhs._currentLeaderEpoch {return false}
-    if lhs.readable != rhs.readable {return false}
+    if lhs.decodeRecords != rhs.decodeRecords {return false}
     if lhs.isolation != rhs.isolation {return false}
-    if lhs._lastReadEpoch != rhs._lastReadEpoch {return false}
+    if lhs._lastFetchedEpoch != rhs._lastFetchedEpoch {return false}
     if lhs.rack != rhs.rack {return false}
     if lhs.fromReplica != rhs.fromReplica {return false}
     if lhs._minHighWatermark != rhs._minHighWatermark {return false}
@@ -1897,7 +1889,7 @@ nonisolated extension WireAbortedTransaction: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension WireFetchResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".FetchResponse"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}high_watermark\0\u{3}log_start_offset\0\u{3}leader_epoch\0\u{1}records\0\u{3}last_stable_offset\0\u{3}aborted_transactions\0\u{3}next_offset\0\u{3}unconfirmed_ms\0\u{3}preferred_read_replica\0\u{4}\u{6}record_batches\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}high_watermark\0\u{3}log_start_offset\0\u{3}leader_epoch\0\u{1}records\0\u{3}last_stable_offset\0\u{3}aborted_transactions\0\u{3}next_offset\0\u{3}staleness_ms\0\u{3}preferred_read_replica\0\u{4}\u{6}record_batches\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1912,7 +1904,7 @@ nonisolated extension WireFetchResponse: SwiftProtobuf.Message, SwiftProtobuf._M
       case 5: try { try decoder.decodeSingularInt64Field(value: &self._lastStableOffset) }()
       case 6: try { try decoder.decodeRepeatedMessageField(value: &self.abortedTransactions) }()
       case 7: try { try decoder.decodeSingularInt64Field(value: &self._nextOffset) }()
-      case 8: try { try decoder.decodeSingularInt64Field(value: &self.unconfirmedMs) }()
+      case 8: try { try decoder.decodeSingularInt64Field(value: &self.stalenessMs) }()
       case 9: try { try decoder.decodeSingularInt32Field(value: &self._preferredReadReplica) }()
       case 15: try { try decoder.decodeSingularBytesField(value: &self.recordBatches) }()
       default: break
@@ -1946,8 +1938,8 @@ nonisolated extension WireFetchResponse: SwiftProtobuf.Message, SwiftProtobuf._M
     try { if let v = self._nextOffset {
       try visitor.visitSingularInt64Field(value: v, fieldNumber: 7)
     } }()
-    if self.unconfirmedMs != 0 {
-      try visitor.visitSingularInt64Field(value: self.unconfirmedMs, fieldNumber: 8)
+    if self.stalenessMs != 0 {
+      try visitor.visitSingularInt64Field(value: self.stalenessMs, fieldNumber: 8)
     }
     try { if let v = self._preferredReadReplica {
       try visitor.visitSingularInt32Field(value: v, fieldNumber: 9)
@@ -1966,7 +1958,7 @@ nonisolated extension WireFetchResponse: SwiftProtobuf.Message, SwiftProtobuf._M
     if lhs._lastStableOffset != rhs._lastStableOffset {return false}
     if lhs.abortedTransactions != rhs.abortedTransactions {return false}
     if lhs._nextOffset != rhs._nextOffset {return false}
-    if lhs.unconfirmedMs != rhs.unconfirmedMs {return false}
+    if lhs.stalenessMs != rhs.stalenessMs {return false}
     if lhs._preferredReadReplica != rhs._preferredReadReplica {return false}
     if lhs.recordBatches != rhs.recordBatches {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
@@ -1976,7 +1968,7 @@ nonisolated extension WireFetchResponse: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension WireListOffsetsRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ListOffsetsRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}topic\0\u{1}partition\0\u{1}earliest\0\u{1}latest\0\u{1}timestamp\0\u{3}current_leader_epoch\0\u{1}isolation\0\u{3}at_offset\0\u{1}newest\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}topic\0\u{1}partition\0\u{1}earliest\0\u{1}latest\0\u{1}timestamp\0\u{3}current_leader_epoch\0\u{1}isolation\0\u{3}at_offset\0\u{3}max_timestamp\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2025,7 +2017,7 @@ nonisolated extension WireListOffsetsRequest: SwiftProtobuf.Message, SwiftProtob
         try decoder.decodeSingularBoolField(value: &v)
         if let v = v {
           if self.position != nil {try decoder.handleConflictingOneOf()}
-          self.position = .newest(v)
+          self.position = .maxTimestamp(v)
         }
       }()
       default: break
@@ -2070,8 +2062,8 @@ nonisolated extension WireListOffsetsRequest: SwiftProtobuf.Message, SwiftProtob
       guard case .atOffset(let v)? = self.position else { preconditionFailure() }
       try visitor.visitSingularInt64Field(value: v, fieldNumber: 8)
     }()
-    case .newest?: try {
-      guard case .newest(let v)? = self.position else { preconditionFailure() }
+    case .maxTimestamp?: try {
+      guard case .maxTimestamp(let v)? = self.position else { preconditionFailure() }
       try visitor.visitSingularBoolField(value: v, fieldNumber: 9)
     }()
     default: break
@@ -2092,7 +2084,7 @@ nonisolated extension WireListOffsetsRequest: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension WireListOffsetsResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ListOffsetsResponse"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}offset\0\u{1}timestamp\0\u{3}leader_epoch\0\u{3}unconfirmed_ms\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}offset\0\u{1}timestamp\0\u{3}leader_epoch\0\u{3}staleness_ms\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2103,7 +2095,7 @@ nonisolated extension WireListOffsetsResponse: SwiftProtobuf.Message, SwiftProto
       case 1: try { try decoder.decodeSingularInt64Field(value: &self._offset) }()
       case 2: try { try decoder.decodeSingularInt64Field(value: &self._timestamp) }()
       case 3: try { try decoder.decodeSingularInt32Field(value: &self._leaderEpoch) }()
-      case 4: try { try decoder.decodeSingularInt64Field(value: &self.unconfirmedMs) }()
+      case 4: try { try decoder.decodeSingularInt64Field(value: &self.stalenessMs) }()
       default: break
       }
     }
@@ -2123,8 +2115,8 @@ nonisolated extension WireListOffsetsResponse: SwiftProtobuf.Message, SwiftProto
     try { if let v = self._leaderEpoch {
       try visitor.visitSingularInt32Field(value: v, fieldNumber: 3)
     } }()
-    if self.unconfirmedMs != 0 {
-      try visitor.visitSingularInt64Field(value: self.unconfirmedMs, fieldNumber: 4)
+    if self.stalenessMs != 0 {
+      try visitor.visitSingularInt64Field(value: self.stalenessMs, fieldNumber: 4)
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -2133,7 +2125,7 @@ nonisolated extension WireListOffsetsResponse: SwiftProtobuf.Message, SwiftProto
     if lhs._offset != rhs._offset {return false}
     if lhs._timestamp != rhs._timestamp {return false}
     if lhs._leaderEpoch != rhs._leaderEpoch {return false}
-    if lhs.unconfirmedMs != rhs.unconfirmedMs {return false}
+    if lhs.stalenessMs != rhs.stalenessMs {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -23,16 +23,16 @@ fileprivate nonisolated struct _GeneratedWithProtocGenSwiftVersion: SwiftProtobu
 package nonisolated enum WireOffsetReset: SwiftProtobuf.Enum, Swift.CaseIterable {
   package typealias RawValue = Int
 
-  /// As OFFSET_RESET_EARLIEST.
+  /// Same as OFFSET_RESET_EARLIEST.
   case unspecified // = 0
 
-  /// With the oldest record there is.
+  /// Starts at the log start offset.
   case earliest // = 1
 
-  /// With what arrives from now on.
+  /// Starts at the end of the partition.
   case latest // = 2
 
-  /// Not at all: the stream ends with OFFSET_OUT_OF_RANGE.
+  /// Ends the stream with OFFSET_OUT_OF_RANGE.
   case fail // = 3
   case UNRECOGNIZED(Int)
 
@@ -74,13 +74,13 @@ package nonisolated enum WireGroupState: SwiftProtobuf.Enum, Swift.CaseIterable 
   package typealias RawValue = Int
   case unspecified // = 0
 
-  /// No members.
+  /// The group has no members.
   case empty // = 1
 
-  /// The partitions are being shared out anew.
+  /// A new assignment is being computed.
   case assigning // = 2
 
-  /// Some member has yet to give up, or to take, a partition.
+  /// Some members have not yet released or taken over their partitions.
   case reconciling // = 3
   case stable // = 4
   case UNRECOGNIZED(Int)
@@ -130,7 +130,7 @@ package nonisolated struct WireTopicPartitions: Sendable {
 
   package var topic: String = String()
 
-  /// May be left out in requests.
+  /// Optional in requests.
   package var topicID: String = String()
 
   package var partitions: [Int32] = []
@@ -147,48 +147,46 @@ package nonisolated struct WireJoinGroupRequest: Sendable {
 
   package var group: String = String()
 
-  /// The topics to read, by name.
+  /// The topics to subscribe to.
   package var topics: [String] = []
 
-  /// And all whose whole name matches this regular expression (RE2's syntax), also those that come later.
+  /// Also subscribes to all current and future topics whose full name matches this RE2 regular expression.
   package var topicPattern: String = String()
 
-  /// Who joins: a name that no other member has, such as a random UUID. Chosen by the coordinator when empty,
-  /// and told by the first event.
+  /// A unique member id, such as a random UUID. If empty, the coordinator generates one and sends it in the first event.
   package var memberID: String = String()
 
-  /// To go on after a lost connection: the epoch of the newest event, with `member_id` and `owned`. Else 0.
+  /// 0 for a new member. To rejoin after a disconnect, pass the epoch of the last event, with `member_id` and `owned`.
   package var memberEpoch: Int32 = 0
 
-  /// A name that stays when the process is started again. Its member keeps its partitions for
-  /// `session_timeout_ms` after it is gone, so that a restart moves nothing.
+  /// Enables static membership. The member keeps its partitions for `session_timeout_ms` after it disconnects, so that a
+  /// restart causes no rebalance.
   package var instanceID: String = String()
 
-  /// How partitions are shared out: "uniform" (when empty), "range", "round-robin", or a name of the members'
-  /// own: see `own_assignors`.
+  /// The partition assignor: "uniform" (the default), "range", "round-robin", or one of `client_assignors`.
   package var assignor: String = String()
 
-  /// Names of assignors that this member can carry out itself when an event asks for it (AssignmentTask).
-  package var ownAssignors: [String] = []
+  /// The client-side assignors that this member can run when it receives an AssignmentTask.
+  package var clientAssignors: [String] = []
 
-  /// Where the member is: it gets partitions with a replica there, as far as that is fair.
+  /// The member's rack. Partitions with a replica in this rack are preferred, as long as the assignment stays balanced.
   package var rack: String = String()
 
-  /// Silence after which the member is taken for dead; the coordinator's default when 0. A connection that is
-  /// closed tells at once, unless there is an `instance_id`.
+  /// The member is removed after this long without contact; 0 selects the coordinator's default. Closing the connection
+  /// removes it immediately, unless it has an `instance_id`.
   package var sessionTimeoutMs: Int32 = 0
 
-  /// How long the member may take to give up a partition that is to move; the coordinator's default when 0.
+  /// How long the member may take to release a revoked partition; 0 selects the coordinator's default.
   package var rebalanceTimeoutMs: Int32 = 0
 
-  /// What the member has, with `member_epoch`.
+  /// When rejoining: the partitions that the member owns.
   package var owned: [WireTopicPartitions] = []
 
-  /// A partition that is to move counts as given up as soon as the event that says so is sent. For members
-  /// that do not call UpdateMember; another member may then read records that this one is still at.
-  package var releasesAtOnce: Bool = false
+  /// Treats a partition as released as soon as the revoking event is sent, for members that do not call UpdateMember.
+  /// The next owner may then read records that this member is still processing.
+  package var revokeImmediately: Bool = false
 
-  /// The stream brings the records too.
+  /// If set, the stream also delivers records.
   package var records: WireRecordDelivery {
     get {_records ?? WireRecordDelivery()}
     set {_records = newValue}
@@ -210,11 +208,11 @@ package nonisolated struct WireRecordDelivery: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Where to begin in a partition without a committed offset, or whose records there are gone. Partitions and topics
-  /// that are made while the group reads have the offset 0.
+  /// Where to start if there is no committed offset, or if it is out of range. Partitions and topics that are created
+  /// while the group is consuming start at offset 0.
   package var reset: WireOffsetReset = .unspecified
 
-  /// The most bytes of records in one event; 1 MiB when 0.
+  /// The maximum record bytes per event. Defaults to 1 MiB.
   package var maxBytes: Int32 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -229,10 +227,10 @@ package nonisolated struct WireGroupEvent: Sendable {
 
   package var memberID: String = String()
 
-  /// To be sent with commits from now on. Commits with an older one are refused.
+  /// Send this epoch with subsequent commits. Commits with an older epoch are rejected.
   package var memberEpoch: Int32 = 0
 
-  /// In the first event: the silence after which the member is taken for dead.
+  /// The effective session timeout. Set in the first event.
   package var sessionTimeoutMs: Int32 = 0
 
   package var event: WireGroupEvent.OneOf_Event? = nil
@@ -273,8 +271,8 @@ package nonisolated struct WireGroupEvent: Sendable {
   package init() {}
 }
 
-/// All partitions that the member may read from now on. Whatever it had and is not here it has to give up:
-/// finish or drop the records at hand, commit, and call UpdateMember. Only then others get them.
+/// The member's complete assignment. Partitions that are no longer listed are revoked: finish or discard their records,
+/// commit, and call UpdateMember. Only then are they assigned to other members.
 package nonisolated struct WireAssignment: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -305,7 +303,7 @@ package nonisolated struct WireAssignedPartition: Sendable {
   /// Clears the value of `partition`. Subsequent reads from it will return its default value.
   package mutating func clearPartition() {self._partition = nil}
 
-  /// Where the group goes on; absent when it has not committed anything there.
+  /// The offset to resume from; absent if the group has not committed one.
   package var committedOffset: Int64 {
     get {_committedOffset ?? 0}
     set {_committedOffset = newValue}
@@ -315,7 +313,7 @@ package nonisolated struct WireAssignedPartition: Sendable {
   /// Clears the value of `committedOffset`. Subsequent reads from it will return its default value.
   package mutating func clearCommittedOffset() {self._committedOffset = nil}
 
-  /// The leader epoch that was committed with it.
+  /// The leader epoch that was committed with the offset.
   package var committedLeaderEpoch: Int32 {
     get {_committedLeaderEpoch ?? 0}
     set {_committedLeaderEpoch = newValue}
@@ -352,11 +350,11 @@ package nonisolated struct WirePartitionRecords: Sendable {
 
   package var records: [WireRecord] = []
 
-  /// What to commit once all of these are done.
+  /// The offset to commit after processing these records.
   package var nextOffset: Int64 = 0
 
-  /// Set when records were skipped, because they had been deleted or were never there: where reading would
-  /// have gone on, up to where it does.
+  /// Set if records were skipped because they were deleted or never existed: the expected offset, and the offset at
+  /// which consumption resumes.
   package var gapStart: Int64 {
     get {_gapStart ?? 0}
     set {_gapStart = newValue}
@@ -384,8 +382,8 @@ package nonisolated struct WirePartitionRecords: Sendable {
   fileprivate var _gapEnd: Int64? = nil
 }
 
-/// Asks the member to share out the group's partitions by an assignor of its own, and to answer with
-/// UpdateMember. Without an answer within the rebalance timeout "uniform" is used.
+/// Requests that the member run a client-side assignor and return the result with UpdateMember. If it does not respond
+/// within the rebalance timeout, the coordinator uses "uniform".
 package nonisolated struct WireAssignmentTask: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -397,7 +395,7 @@ package nonisolated struct WireAssignmentTask: Sendable {
 
   package var members: [WireAssignmentTaskMember] = []
 
-  /// All partitions of the topics that some member subscribes to.
+  /// All partitions of all subscribed topics.
   package var partitions: [WireTopicPartitions] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -418,7 +416,7 @@ package nonisolated struct WireAssignmentTaskMember: Sendable {
 
   package var topics: [String] = []
 
-  /// What it has by the last assignment.
+  /// The member's previous assignment.
   package var partitions: [WireTopicPartitions] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -437,19 +435,19 @@ package nonisolated struct WireUpdateMemberRequest: Sendable {
 
   package var memberEpoch: Int32 = 0
 
-  /// All partitions that the member still has, if `has_owned`.
+  /// The partitions that the member still owns, if `has_owned` is set.
   package var owned: [WireTopicPartitions] = []
 
   package var hasOwned_p: Bool = false
 
-  /// The new subscription, if `has_subscription`.
+  /// The new subscription, if `has_subscription` is set.
   package var topics: [String] = []
 
   package var topicPattern: String = String()
 
   package var hasSubscription_p: Bool = false
 
-  /// The answer to an AssignmentTask.
+  /// The result of an AssignmentTask.
   package var proposal: WireProposedAssignment {
     get {_proposal ?? WireProposedAssignment()}
     set {_proposal = newValue}
@@ -473,15 +471,15 @@ package nonisolated struct WireProposedAssignment: Sendable {
 
   package var groupEpoch: Int32 = 0
 
-  /// Each partition of the task once, for a member that subscribes to its topic.
-  package var shares: [WireProposedShare] = []
+  /// Must assign each partition of the task exactly once, to a member that subscribes to its topic.
+  package var members: [WireMemberAssignment] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 }
 
-package nonisolated struct WireProposedShare: Sendable {
+package nonisolated struct WireMemberAssignment: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
@@ -516,7 +514,7 @@ package nonisolated struct WireLeaveGroupRequest: Sendable {
 
   package var memberID: String = String()
 
-  /// Instead of `member_id`, to remove a member that does not come back.
+  /// An alternative to `member_id`, for removing a static member that will not return.
   package var instanceID: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -541,8 +539,7 @@ package nonisolated struct WireCommitOffsetsRequest: Sendable {
 
   package var group: String = String()
 
-  /// Who commits. Without a member the offsets of a group are set from outside, which works only while it has
-  /// no members.
+  /// The committing member. Omit it to alter the offsets as an administrator, which requires the group to be empty.
   package var memberID: String = String()
 
   package var memberEpoch: Int32 = 0
@@ -570,10 +567,10 @@ package nonisolated struct WireOffsetCommit: Sendable {
   /// Clears the value of `partition`. Subsequent reads from it will return its default value.
   package mutating func clearPartition() {self._partition = nil}
 
-  /// The next record to be read: one more than the last that is done.
+  /// The next offset to consume: the last processed offset plus one.
   package var offset: Int64 = 0
 
-  /// The leader epoch of the last record that is done, if known.
+  /// The leader epoch of the last processed record, if known.
   package var leaderEpoch: Int32 {
     get {_leaderEpoch ?? 0}
     set {_leaderEpoch = newValue}
@@ -583,7 +580,7 @@ package nonisolated struct WireOffsetCommit: Sendable {
   /// Clears the value of `leaderEpoch`. Subsequent reads from it will return its default value.
   package mutating func clearLeaderEpoch() {self._leaderEpoch = nil}
 
-  /// Any text, up to offset.metadata.max.bytes.
+  /// Arbitrary text, up to offset.metadata.max.bytes.
   package var metadata: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -599,7 +596,7 @@ package nonisolated struct WireCommitOffsetsResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// In the request's order. The call fails as a whole if the member may not commit at all.
+  /// In request order. If the member is not allowed to commit at all, the whole request fails instead.
   package var results: [WireOffsetCommitResult] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -623,7 +620,7 @@ package nonisolated struct WireOffsetCommitResult: Sendable {
   /// Clears the value of `partition`. Subsequent reads from it will return its default value.
   package mutating func clearPartition() {self._partition = nil}
 
-  /// Kafka's name of what is wrong; empty when the offset is committed.
+  /// The Kafka error name; empty on success.
   package var error: String = String()
 
   package var message: String = String()
@@ -642,7 +639,7 @@ package nonisolated struct WireFetchOffsetsRequest: Sendable {
 
   package var group: String = String()
 
-  /// None means all that the group has committed.
+  /// Empty means all partitions with a committed offset.
   package var partitions: [WireTopicPartitions] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -678,7 +675,7 @@ package nonisolated struct WireCommittedOffset: Sendable {
   /// Clears the value of `partition`. Subsequent reads from it will return its default value.
   package mutating func clearPartition() {self._partition = nil}
 
-  /// Absent when nothing is committed.
+  /// Absent if no offset is committed.
   package var offset: Int64 {
     get {_offset ?? 0}
     set {_offset = newValue}
@@ -699,7 +696,7 @@ package nonisolated struct WireCommittedOffset: Sendable {
 
   package var metadata: String = String()
 
-  /// Milliseconds since 1970.
+  /// Milliseconds since the Unix epoch.
   package var committedAt: Int64 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -749,7 +746,7 @@ package nonisolated struct WireListGroupsRequest: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Only the groups of the broker that is asked.
+  /// Lists only the groups that the receiving broker coordinates.
   package var localOnly: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -764,7 +761,7 @@ package nonisolated struct WireListGroupsResponse: Sendable {
 
   package var groups: [WireGroupSummary] = []
 
-  /// Partitions of __consumer_offsets whose coordinator did not answer: their groups are missing.
+  /// The partitions of __consumer_offsets whose coordinator did not respond. Their groups are missing from the list.
   package var missingPartitions: [Int32] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -781,7 +778,7 @@ package nonisolated struct WireGroupSummary: Sendable {
 
   package var state: WireGroupState = .unspecified
 
-  /// "consumer" (the broker assigns), "classic" (a member does), or empty for offsets without members.
+  /// "consumer" (server-side assignment), "classic" (client-side assignment), or empty for a group with only offsets.
   package var `protocol`: String = String()
 
   package var members: Int32 = 0
@@ -809,7 +806,7 @@ package nonisolated struct WireDescribeGroupRequest: Sendable {
 
   package var group: String = String()
 
-  /// Asks the partitions' leaders how far behind the group is.
+  /// Also queries the partition leaders to compute the consumer lag.
   package var withLag: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -837,7 +834,7 @@ package nonisolated struct WireDescribeGroupResponse: Sendable {
 
   package var members: [WireGroupMember] = []
 
-  /// What is committed, and what members have, by topic and partition.
+  /// The committed offset and the owner of each partition, sorted by topic and partition.
   package var partitions: [WireGroupPartition] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -870,7 +867,7 @@ package nonisolated struct WireGroupMember: Sendable {
 
   package var assigned: [WireTopicPartitions] = []
 
-  /// What it will have once the others have given it up.
+  /// The member's target assignment, which it receives once other members have released those partitions.
   package var target: [WireTopicPartitions] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -894,7 +891,7 @@ package nonisolated struct WireGroupPartition: Sendable {
   /// Clears the value of `partition`. Subsequent reads from it will return its default value.
   package mutating func clearPartition() {self._partition = nil}
 
-  /// Absent when nothing is committed.
+  /// Absent if no offset is committed.
   package var committedOffset: Int64 {
     get {_committedOffset ?? 0}
     set {_committedOffset = newValue}
@@ -906,13 +903,13 @@ package nonisolated struct WireGroupPartition: Sendable {
 
   package var metadata: String = String()
 
-  /// Milliseconds since 1970.
+  /// Milliseconds since the Unix epoch.
   package var committedAt: Int64 = 0
 
-  /// Who has the partition; empty when nobody does.
+  /// The partition's owner; empty if it is unassigned.
   package var memberID: String = String()
 
-  /// With `with_lag`, from the partition's leader:
+  /// The remaining fields are set only with `with_lag`.
   package var logStartOffset: Int64 {
     get {_logStartOffset ?? 0}
     set {_logStartOffset = newValue}
@@ -931,7 +928,7 @@ package nonisolated struct WireGroupPartition: Sendable {
   /// Clears the value of `highWatermark`. Subsequent reads from it will return its default value.
   package mutating func clearHighWatermark() {self._highWatermark = nil}
 
-  /// Records from the committed offset, or from the log start offset, to the high watermark.
+  /// The high watermark minus the committed offset, or minus the log start offset.
   package var lag: Int64 {
     get {_lag ?? 0}
     set {_lag = newValue}
@@ -941,7 +938,7 @@ package nonisolated struct WireGroupPartition: Sendable {
   /// Clears the value of `lag`. Subsequent reads from it will return its default value.
   package mutating func clearLag() {self._lag = nil}
 
-  /// When the next record to be read was written, in milliseconds since 1970; absent when there is none.
+  /// The timestamp of the next unconsumed record, in milliseconds since the Unix epoch; absent if there is none.
   package var nextTimestamp: Int64 {
     get {_nextTimestamp ?? 0}
     set {_nextTimestamp = newValue}
@@ -951,7 +948,7 @@ package nonisolated struct WireGroupPartition: Sendable {
   /// Clears the value of `nextTimestamp`. Subsequent reads from it will return its default value.
   package mutating func clearNextTimestamp() {self._nextTimestamp = nil}
 
-  /// How long the next record to be read has waited; 0 when there is none.
+  /// The age of the next unconsumed record; 0 if there is none.
   package var lagMs: Int64 {
     get {_lagMs ?? 0}
     set {_lagMs = newValue}
@@ -961,7 +958,7 @@ package nonisolated struct WireGroupPartition: Sendable {
   /// Clears the value of `lagMs`. Subsequent reads from it will return its default value.
   package mutating func clearLagMs() {self._lagMs = nil}
 
-  /// Why the leader could not be asked.
+  /// Why the query to the partition leader failed.
   package var error: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -1006,7 +1003,7 @@ package nonisolated struct WireDeleteOffsetsRequest: Sendable {
 
   package var group: String = String()
 
-  /// Of topics that no member subscribes to.
+  /// No member may be subscribed to these topics.
   package var partitions: [WireTopicPartitions] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -1080,7 +1077,7 @@ nonisolated extension WireTopicPartitions: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension WireJoinGroupRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JoinGroupRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}group\0\u{1}topics\0\u{3}topic_pattern\0\u{3}member_id\0\u{3}member_epoch\0\u{3}instance_id\0\u{1}assignor\0\u{3}own_assignors\0\u{1}rack\0\u{3}session_timeout_ms\0\u{3}rebalance_timeout_ms\0\u{1}owned\0\u{3}releases_at_once\0\u{1}records\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}group\0\u{1}topics\0\u{3}topic_pattern\0\u{3}member_id\0\u{3}member_epoch\0\u{3}instance_id\0\u{1}assignor\0\u{3}client_assignors\0\u{1}rack\0\u{3}session_timeout_ms\0\u{3}rebalance_timeout_ms\0\u{1}owned\0\u{3}revoke_immediately\0\u{1}records\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1095,12 +1092,12 @@ nonisolated extension WireJoinGroupRequest: SwiftProtobuf.Message, SwiftProtobuf
       case 5: try { try decoder.decodeSingularInt32Field(value: &self.memberEpoch) }()
       case 6: try { try decoder.decodeSingularStringField(value: &self.instanceID) }()
       case 7: try { try decoder.decodeSingularStringField(value: &self.assignor) }()
-      case 8: try { try decoder.decodeRepeatedStringField(value: &self.ownAssignors) }()
+      case 8: try { try decoder.decodeRepeatedStringField(value: &self.clientAssignors) }()
       case 9: try { try decoder.decodeSingularStringField(value: &self.rack) }()
       case 10: try { try decoder.decodeSingularInt32Field(value: &self.sessionTimeoutMs) }()
       case 11: try { try decoder.decodeSingularInt32Field(value: &self.rebalanceTimeoutMs) }()
       case 12: try { try decoder.decodeRepeatedMessageField(value: &self.owned) }()
-      case 13: try { try decoder.decodeSingularBoolField(value: &self.releasesAtOnce) }()
+      case 13: try { try decoder.decodeSingularBoolField(value: &self.revokeImmediately) }()
       case 14: try { try decoder.decodeSingularMessageField(value: &self._records) }()
       default: break
       }
@@ -1133,8 +1130,8 @@ nonisolated extension WireJoinGroupRequest: SwiftProtobuf.Message, SwiftProtobuf
     if !self.assignor.isEmpty {
       try visitor.visitSingularStringField(value: self.assignor, fieldNumber: 7)
     }
-    if !self.ownAssignors.isEmpty {
-      try visitor.visitRepeatedStringField(value: self.ownAssignors, fieldNumber: 8)
+    if !self.clientAssignors.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.clientAssignors, fieldNumber: 8)
     }
     if !self.rack.isEmpty {
       try visitor.visitSingularStringField(value: self.rack, fieldNumber: 9)
@@ -1148,8 +1145,8 @@ nonisolated extension WireJoinGroupRequest: SwiftProtobuf.Message, SwiftProtobuf
     if !self.owned.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.owned, fieldNumber: 12)
     }
-    if self.releasesAtOnce != false {
-      try visitor.visitSingularBoolField(value: self.releasesAtOnce, fieldNumber: 13)
+    if self.revokeImmediately != false {
+      try visitor.visitSingularBoolField(value: self.revokeImmediately, fieldNumber: 13)
     }
     try { if let v = self._records {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 14)
@@ -1165,12 +1162,12 @@ nonisolated extension WireJoinGroupRequest: SwiftProtobuf.Message, SwiftProtobuf
     if lhs.memberEpoch != rhs.memberEpoch {return false}
     if lhs.instanceID != rhs.instanceID {return false}
     if lhs.assignor != rhs.assignor {return false}
-    if lhs.ownAssignors != rhs.ownAssignors {return false}
+    if lhs.clientAssignors != rhs.clientAssignors {return false}
     if lhs.rack != rhs.rack {return false}
     if lhs.sessionTimeoutMs != rhs.sessionTimeoutMs {return false}
     if lhs.rebalanceTimeoutMs != rhs.rebalanceTimeoutMs {return false}
     if lhs.owned != rhs.owned {return false}
-    if lhs.releasesAtOnce != rhs.releasesAtOnce {return false}
+    if lhs.revokeImmediately != rhs.revokeImmediately {return false}
     if lhs._records != rhs._records {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
@@ -1625,7 +1622,7 @@ nonisolated extension WireUpdateMemberRequest: SwiftProtobuf.Message, SwiftProto
 
 nonisolated extension WireProposedAssignment: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ProposedAssignment"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}group_epoch\0\u{1}shares\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}group_epoch\0\u{1}members\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1634,7 +1631,7 @@ nonisolated extension WireProposedAssignment: SwiftProtobuf.Message, SwiftProtob
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularInt32Field(value: &self.groupEpoch) }()
-      case 2: try { try decoder.decodeRepeatedMessageField(value: &self.shares) }()
+      case 2: try { try decoder.decodeRepeatedMessageField(value: &self.members) }()
       default: break
       }
     }
@@ -1644,22 +1641,22 @@ nonisolated extension WireProposedAssignment: SwiftProtobuf.Message, SwiftProtob
     if self.groupEpoch != 0 {
       try visitor.visitSingularInt32Field(value: self.groupEpoch, fieldNumber: 1)
     }
-    if !self.shares.isEmpty {
-      try visitor.visitRepeatedMessageField(value: self.shares, fieldNumber: 2)
+    if !self.members.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.members, fieldNumber: 2)
     }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireProposedAssignment, rhs: WireProposedAssignment) -> Bool {
     if lhs.groupEpoch != rhs.groupEpoch {return false}
-    if lhs.shares != rhs.shares {return false}
+    if lhs.members != rhs.members {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
 }
 
-nonisolated extension WireProposedShare: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
-  package static let protoMessageName: String = _protobuf_package + ".ProposedShare"
+nonisolated extension WireMemberAssignment: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".MemberAssignment"
   package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}member_id\0\u{1}partitions\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
@@ -1685,7 +1682,7 @@ nonisolated extension WireProposedShare: SwiftProtobuf.Message, SwiftProtobuf._M
     try unknownFields.traverse(visitor: &visitor)
   }
 
-  package static func ==(lhs: WireProposedShare, rhs: WireProposedShare) -> Bool {
+  package static func ==(lhs: WireMemberAssignment, rhs: WireMemberAssignment) -> Bool {
     if lhs.memberID != rhs.memberID {return false}
     if lhs.partitions != rhs.partitions {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}

@@ -20,7 +20,7 @@ fileprivate nonisolated struct _GeneratedWithProtocGenSwiftVersion: SwiftProtobu
   typealias Version = _2
 }
 
-/// Where a group begins in a partition that is new to it.
+/// Where a group starts in a partition that it has not consumed before.
 package nonisolated enum WireQueueStart: SwiftProtobuf.Enum, Swift.CaseIterable {
   package typealias RawValue = Int
   case unspecified // = 0
@@ -59,20 +59,20 @@ package nonisolated enum WireQueueStart: SwiftProtobuf.Enum, Swift.CaseIterable 
 
 }
 
-package nonisolated enum WireVerdict: SwiftProtobuf.Enum, Swift.CaseIterable {
+package nonisolated enum WireAcknowledgeType: SwiftProtobuf.Enum, Swift.CaseIterable {
   package typealias RawValue = Int
   case unspecified // = 0
 
-  /// It is done.
+  /// The record was processed successfully.
   case accept // = 1
 
-  /// It is to be delivered again, unless it has been max_deliveries times.
+  /// The record is redelivered, unless it has reached `max_deliveries`.
   case release // = 2
 
-  /// It can never be done, and goes to the dead-letter topic.
+  /// The record cannot be processed. It is discarded and copied to the dead-letter topic.
   case reject // = 3
 
-  /// The worker needs more time: the lock begins anew.
+  /// The worker needs more time. The acquisition lock is restarted.
   case renew // = 4
   case UNRECOGNIZED(Int)
 
@@ -103,7 +103,7 @@ package nonisolated enum WireVerdict: SwiftProtobuf.Enum, Swift.CaseIterable {
   }
 
   // The compiler won't synthesize support with the UNRECOGNIZED case.
-  package static let allCases: [WireVerdict] = [
+  package static let allCases: [WireAcknowledgeType] = [
     .unspecified,
     .accept,
     .release,
@@ -120,19 +120,19 @@ package nonisolated struct WireAcquireRequest: Sendable {
 
   package var group: String = String()
 
-  /// A name that the worker gives itself, and that no other has.
+  /// A unique name, chosen by the worker.
   package var worker: String = String()
 
-  /// All partitions of these topics.
+  /// Acquires from all partitions of these topics.
   package var topics: [String] = []
 
-  /// And these.
-  package var partitions: [WireQueuePartitionName] = []
+  /// Also acquires from these partitions.
+  package var partitions: [WireQueueTopicPartition] = []
 
-  /// 1 when 0, and 1,000 at most. An answer has no more than 1 MiB, unless its first record is larger.
+  /// Defaults to 1; at most 1,000. A response is limited to 1 MiB, unless its first record is larger.
   package var maxRecords: Int32 = 0
 
-  /// 5 s when absent, and 60 s at most.
+  /// Defaults to 5 s; at most 60 s.
   package var maxWaitMs: Int32 {
     get {_maxWaitMs ?? 0}
     set {_maxWaitMs = newValue}
@@ -142,7 +142,7 @@ package nonisolated struct WireAcquireRequest: Sendable {
   /// Clears the value of `maxWaitMs`. Subsequent reads from it will return its default value.
   package mutating func clearMaxWaitMs() {self._maxWaitMs = nil}
 
-  /// Counts where the group's settings say nothing; the earliest record when unset.
+  /// Applies unless the group's settings specify a start. Defaults to QUEUE_START_EARLIEST.
   package var start: WireQueueStart = .unspecified
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -152,7 +152,7 @@ package nonisolated struct WireAcquireRequest: Sendable {
   fileprivate var _maxWaitMs: Int32? = nil
 }
 
-package nonisolated struct WireQueuePartitionName: Sendable {
+package nonisolated struct WireQueueTopicPartition: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
@@ -171,10 +171,10 @@ package nonisolated struct WireAcquireResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// None if the time is up.
+  /// Empty if the wait timed out.
   package var records: [WireAcquiredRecord] = []
 
-  /// For how long they are the worker's.
+  /// The duration of the acquisition lock.
   package var lockMs: Int32 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -207,7 +207,7 @@ package nonisolated struct WireAcquiredRecord: Sendable {
   /// Clears the value of `record`. Subsequent reads from it will return its default value.
   package mutating func clearRecord() {self._record = nil}
 
-  /// 1 the first time.
+  /// 1 for the first delivery.
   package var deliveryCount: Int32 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -227,20 +227,20 @@ package nonisolated struct WireAcknowledgeRequest: Sendable {
 
   package var worker: String = String()
 
-  package var verdicts: [WireRecordVerdict] = []
+  package var acknowledgements: [WireAcknowledgement] = []
 
-  /// Afterwards, all that the worker still holds is released.
-  package var leaves: Bool = false
+  /// After applying the acknowledgements, releases all records that the worker still holds.
+  package var releaseAll: Bool = false
 
-  /// The same in these partitions only.
-  package var left: [WireQueuePartitionName] = []
+  /// Like `release_all`, but only for these partitions.
+  package var releasePartitions: [WireQueueTopicPartition] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 }
 
-package nonisolated struct WireRecordVerdict: Sendable {
+package nonisolated struct WireAcknowledgement: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
@@ -251,12 +251,12 @@ package nonisolated struct WireRecordVerdict: Sendable {
 
   package var offset: Int64 = 0
 
-  /// So many records from `offset` on; 1 when 0.
+  /// The number of records, starting at `offset`. Defaults to 1.
   package var count: Int32 = 0
 
-  package var verdict: WireVerdict = .unspecified
+  package var type: WireAcknowledgeType = .unspecified
 
-  /// With VERDICT_RELEASE: when it is delivered again, in place of the group's back-off.
+  /// With ACKNOWLEDGE_TYPE_RELEASE: the redelivery delay, which overrides the group's backoff.
   package var delayMs: Int64 {
     get {_delayMs ?? 0}
     set {_delayMs = newValue}
@@ -266,7 +266,7 @@ package nonisolated struct WireRecordVerdict: Sendable {
   /// Clears the value of `delayMs`. Subsequent reads from it will return its default value.
   package mutating func clearDelayMs() {self._delayMs = nil}
 
-  /// With VERDICT_RELEASE and VERDICT_REJECT: for the dead letter.
+  /// With ACKNOWLEDGE_TYPE_RELEASE and ACKNOWLEDGE_TYPE_REJECT: the reason to record in the dead letter.
   package var reason: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -281,20 +281,20 @@ package nonisolated struct WireAcknowledgeResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// The verdicts that did not count; all others did.
-  package var refused: [WireRefusedVerdict] = []
+  /// The acknowledgements that failed. All others were applied.
+  package var errors: [WireAcknowledgementError] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 }
 
-package nonisolated struct WireRefusedVerdict: Sendable {
+package nonisolated struct WireAcknowledgementError: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Its place in the request.
+  /// The index of the acknowledgement in the request.
   package var index: Int32 {
     get {_index ?? 0}
     set {_index = newValue}
@@ -304,7 +304,7 @@ package nonisolated struct WireRefusedVerdict: Sendable {
   /// Clears the value of `index`. Subsequent reads from it will return its default value.
   package mutating func clearIndex() {self._index = nil}
 
-  /// INVALID_RECORD_STATE: the worker does not hold the record, or not any more.
+  /// INVALID_RECORD_STATE if the worker does not hold the record's lock.
   package var error: String = String()
 
   package var message: String = String()
@@ -323,7 +323,7 @@ package nonisolated struct WireQueueSettings: Sendable {
 
   package var start: WireQueueStart = .unspecified
 
-  /// 30 s by default; from 100 ms to an hour.
+  /// The acquisition lock duration, from 100 ms to one hour. Defaults to 30 s.
   package var lockMs: Int32 {
     get {_lockMs ?? 0}
     set {_lockMs = newValue}
@@ -333,7 +333,7 @@ package nonisolated struct WireQueueSettings: Sendable {
   /// Clears the value of `lockMs`. Subsequent reads from it will return its default value.
   package mutating func clearLockMs() {self._lockMs = nil}
 
-  /// After so many deliveries a record is given up; 5 by default.
+  /// A record is discarded after this many deliveries. Defaults to 5.
   package var maxDeliveries: Int32 {
     get {_maxDeliveries ?? 0}
     set {_maxDeliveries = newValue}
@@ -343,8 +343,8 @@ package nonisolated struct WireQueueSettings: Sendable {
   /// Clears the value of `maxDeliveries`. Subsequent reads from it will return its default value.
   package mutating func clearMaxDeliveries() {self._maxDeliveries = nil}
 
-  /// Gets a copy of each record that is given up, with the headers dead-letter-group, -topic, -partition, -offset,
-  /// -deliveries and -reason. Empty for none. To set it takes the right to alter the cluster.
+  /// Receives a copy of each discarded record, with the headers dead-letter-group, -topic, -partition, -offset,
+  /// -deliveries and -reason. Empty for none. Setting it requires the alter permission on the cluster.
   package var deadLetterTopic: String {
     get {_deadLetterTopic ?? String()}
     set {_deadLetterTopic = newValue}
@@ -354,7 +354,7 @@ package nonisolated struct WireQueueSettings: Sendable {
   /// Clears the value of `deadLetterTopic`. Subsequent reads from it will return its default value.
   package mutating func clearDeadLetterTopic() {self._deadLetterTopic = nil}
 
-  /// Of the records with the same key in a partition, one at a time is handed out, in their order.
+  /// Delivers the records of a partition that have the same key one at a time, in offset order.
   package var orderByKey: Bool {
     get {_orderByKey ?? false}
     set {_orderByKey = newValue}
@@ -364,7 +364,7 @@ package nonisolated struct WireQueueSettings: Sendable {
   /// Clears the value of `orderByKey`. Subsequent reads from it will return its default value.
   package mutating func clearOrderByKey() {self._orderByKey = nil}
 
-  /// How long a released record waits after its first delivery; twice as long after each further one, up to an hour.
+  /// The redelivery delay after the first release. It doubles with each further delivery, up to one hour.
   package var backoffMs: Int32 {
     get {_backoffMs ?? 0}
     set {_backoffMs = newValue}
@@ -464,12 +464,12 @@ package nonisolated struct WireQueueDescription: Sendable {
   /// Clears the value of `settings`. Subsequent reads from it will return its default value.
   package mutating func clearSettings() {self._settings = nil}
 
-  /// Those that hold records or wait for some.
+  /// The workers that hold locks or are waiting for records.
   package var workers: [String] = []
 
   package var partitions: [WireQueuePartitionDescription] = []
 
-  /// The partitions in which the group does not make progress, once for each reason.
+  /// The partitions in which the group cannot make progress, with one entry per reason.
   package var blocked: [WireBlockedQueuePartition] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -498,7 +498,7 @@ package nonisolated struct WireBlockedQueuePartition: Sendable {
   /// One of backlog_limit, metadata_level, lock_limit, held_key, read_failure and dead_letter_failure.
   package var reason: String = String()
 
-  /// The details, and what to do next.
+  /// The details and the recommended action.
   package var message: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -524,7 +524,7 @@ package nonisolated struct WireQueuePartitionDescription: Sendable {
   /// Clears the value of `partition`. Subsequent reads from it will return its default value.
   package mutating func clearPartition() {self._partition = nil}
 
-  /// All below is done.
+  /// All records below this offset are finished.
   package var startOffset: Int64 {
     get {_startOffset ?? 0}
     set {_startOffset = newValue}
@@ -534,7 +534,7 @@ package nonisolated struct WireQueuePartitionDescription: Sendable {
   /// Clears the value of `startOffset`. Subsequent reads from it will return its default value.
   package mutating func clearStartOffset() {self._startOffset = nil}
 
-  /// Nothing from here on has been looked at.
+  /// The coordinator has not read the records from this offset on.
   package var nextOffset: Int64 {
     get {_nextOffset ?? 0}
     set {_nextOffset = newValue}
@@ -544,21 +544,22 @@ package nonisolated struct WireQueuePartitionDescription: Sendable {
   /// Clears the value of `nextOffset`. Subsequent reads from it will return its default value.
   package mutating func clearNextOffset() {self._nextOffset = nil}
 
-  /// Of the records in between, those that are not done.
+  /// The number of records between the two offsets that are neither accepted nor discarded.
   package var unfinished: Int32 = 0
 
-  /// Of these, those that wait for their time.
+  /// The number of unfinished records whose delivery is delayed.
   package var delayed: Int32 = 0
 
-  /// How many were rejected or delivered too often, and how many were deleted from the topic before they were done.
-  package var givenUp: Int64 = 0
+  /// `discarded` counts records that were rejected or reached `max_deliveries`. `expired` counts records that were
+  /// deleted from the topic before they were finished.
+  package var discarded: Int64 = 0
 
-  package var missed: Int64 = 0
+  package var expired: Int64 = 0
 
-  package var held: [WireHeldRecords] = []
+  package var acquired: [WireAcquiredRange] = []
 
-  /// Of the unfinished records, those that wait for an earlier record with their key.
-  package var behindKey: Int32 = 0
+  /// The number of unfinished records that are waiting for an earlier record with the same key.
+  package var blockedByKey: Int32 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -569,7 +570,7 @@ package nonisolated struct WireQueuePartitionDescription: Sendable {
   fileprivate var _nextOffset: Int64? = nil
 }
 
-package nonisolated struct WireHeldRecords: Sendable {
+package nonisolated struct WireAcquiredRange: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
@@ -587,8 +588,8 @@ package nonisolated struct WireHeldRecords: Sendable {
 
   package var worker: String = String()
 
-  /// Milliseconds since 1970.
-  package var since: Int64 = 0
+  /// Milliseconds since the Unix epoch.
+  package var acquiredAt: Int64 = 0
 
   package var deliveryCount: Int32 = 0
 
@@ -614,7 +615,7 @@ package nonisolated struct WireListQueuesResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Without their partitions.
+  /// The `partitions` of each group are omitted.
   package var groups: [WireQueueDescription] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -652,8 +653,8 @@ nonisolated extension WireQueueStart: SwiftProtobuf._ProtoNameProviding {
   package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0QUEUE_START_UNSPECIFIED\0\u{1}QUEUE_START_EARLIEST\0\u{1}QUEUE_START_LATEST\0")
 }
 
-nonisolated extension WireVerdict: SwiftProtobuf._ProtoNameProviding {
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0VERDICT_UNSPECIFIED\0\u{1}VERDICT_ACCEPT\0\u{1}VERDICT_RELEASE\0\u{1}VERDICT_REJECT\0\u{1}VERDICT_RENEW\0")
+nonisolated extension WireAcknowledgeType: SwiftProtobuf._ProtoNameProviding {
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0ACKNOWLEDGE_TYPE_UNSPECIFIED\0\u{1}ACKNOWLEDGE_TYPE_ACCEPT\0\u{1}ACKNOWLEDGE_TYPE_RELEASE\0\u{1}ACKNOWLEDGE_TYPE_REJECT\0\u{1}ACKNOWLEDGE_TYPE_RENEW\0")
 }
 
 nonisolated extension WireAcquireRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
@@ -720,8 +721,8 @@ nonisolated extension WireAcquireRequest: SwiftProtobuf.Message, SwiftProtobuf._
   }
 }
 
-nonisolated extension WireQueuePartitionName: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
-  package static let protoMessageName: String = _protobuf_package + ".QueuePartitionName"
+nonisolated extension WireQueueTopicPartition: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".QueueTopicPartition"
   package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}topic\0\u{1}partition\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
@@ -747,7 +748,7 @@ nonisolated extension WireQueuePartitionName: SwiftProtobuf.Message, SwiftProtob
     try unknownFields.traverse(visitor: &visitor)
   }
 
-  package static func ==(lhs: WireQueuePartitionName, rhs: WireQueuePartitionName) -> Bool {
+  package static func ==(lhs: WireQueueTopicPartition, rhs: WireQueueTopicPartition) -> Bool {
     if lhs.topic != rhs.topic {return false}
     if lhs.partition != rhs.partition {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
@@ -841,7 +842,7 @@ nonisolated extension WireAcquiredRecord: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension WireAcknowledgeRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".AcknowledgeRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}group\0\u{1}worker\0\u{1}verdicts\0\u{1}leaves\0\u{1}left\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}group\0\u{1}worker\0\u{1}acknowledgements\0\u{3}release_all\0\u{3}release_partitions\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -851,9 +852,9 @@ nonisolated extension WireAcknowledgeRequest: SwiftProtobuf.Message, SwiftProtob
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularStringField(value: &self.group) }()
       case 2: try { try decoder.decodeSingularStringField(value: &self.worker) }()
-      case 3: try { try decoder.decodeRepeatedMessageField(value: &self.verdicts) }()
-      case 4: try { try decoder.decodeSingularBoolField(value: &self.leaves) }()
-      case 5: try { try decoder.decodeRepeatedMessageField(value: &self.left) }()
+      case 3: try { try decoder.decodeRepeatedMessageField(value: &self.acknowledgements) }()
+      case 4: try { try decoder.decodeSingularBoolField(value: &self.releaseAll) }()
+      case 5: try { try decoder.decodeRepeatedMessageField(value: &self.releasePartitions) }()
       default: break
       }
     }
@@ -866,14 +867,14 @@ nonisolated extension WireAcknowledgeRequest: SwiftProtobuf.Message, SwiftProtob
     if !self.worker.isEmpty {
       try visitor.visitSingularStringField(value: self.worker, fieldNumber: 2)
     }
-    if !self.verdicts.isEmpty {
-      try visitor.visitRepeatedMessageField(value: self.verdicts, fieldNumber: 3)
+    if !self.acknowledgements.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.acknowledgements, fieldNumber: 3)
     }
-    if self.leaves != false {
-      try visitor.visitSingularBoolField(value: self.leaves, fieldNumber: 4)
+    if self.releaseAll != false {
+      try visitor.visitSingularBoolField(value: self.releaseAll, fieldNumber: 4)
     }
-    if !self.left.isEmpty {
-      try visitor.visitRepeatedMessageField(value: self.left, fieldNumber: 5)
+    if !self.releasePartitions.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.releasePartitions, fieldNumber: 5)
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -881,17 +882,17 @@ nonisolated extension WireAcknowledgeRequest: SwiftProtobuf.Message, SwiftProtob
   package static func ==(lhs: WireAcknowledgeRequest, rhs: WireAcknowledgeRequest) -> Bool {
     if lhs.group != rhs.group {return false}
     if lhs.worker != rhs.worker {return false}
-    if lhs.verdicts != rhs.verdicts {return false}
-    if lhs.leaves != rhs.leaves {return false}
-    if lhs.left != rhs.left {return false}
+    if lhs.acknowledgements != rhs.acknowledgements {return false}
+    if lhs.releaseAll != rhs.releaseAll {return false}
+    if lhs.releasePartitions != rhs.releasePartitions {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
 }
 
-nonisolated extension WireRecordVerdict: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
-  package static let protoMessageName: String = _protobuf_package + ".RecordVerdict"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}topic\0\u{1}partition\0\u{1}offset\0\u{1}count\0\u{1}verdict\0\u{3}delay_ms\0\u{1}reason\0")
+nonisolated extension WireAcknowledgement: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".Acknowledgement"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}topic\0\u{1}partition\0\u{1}offset\0\u{1}count\0\u{1}type\0\u{3}delay_ms\0\u{1}reason\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -903,7 +904,7 @@ nonisolated extension WireRecordVerdict: SwiftProtobuf.Message, SwiftProtobuf._M
       case 2: try { try decoder.decodeSingularInt32Field(value: &self.partition) }()
       case 3: try { try decoder.decodeSingularInt64Field(value: &self.offset) }()
       case 4: try { try decoder.decodeSingularInt32Field(value: &self.count) }()
-      case 5: try { try decoder.decodeSingularEnumField(value: &self.verdict) }()
+      case 5: try { try decoder.decodeSingularEnumField(value: &self.type) }()
       case 6: try { try decoder.decodeSingularInt64Field(value: &self._delayMs) }()
       case 7: try { try decoder.decodeSingularStringField(value: &self.reason) }()
       default: break
@@ -928,8 +929,8 @@ nonisolated extension WireRecordVerdict: SwiftProtobuf.Message, SwiftProtobuf._M
     if self.count != 0 {
       try visitor.visitSingularInt32Field(value: self.count, fieldNumber: 4)
     }
-    if self.verdict != .unspecified {
-      try visitor.visitSingularEnumField(value: self.verdict, fieldNumber: 5)
+    if self.type != .unspecified {
+      try visitor.visitSingularEnumField(value: self.type, fieldNumber: 5)
     }
     try { if let v = self._delayMs {
       try visitor.visitSingularInt64Field(value: v, fieldNumber: 6)
@@ -940,12 +941,12 @@ nonisolated extension WireRecordVerdict: SwiftProtobuf.Message, SwiftProtobuf._M
     try unknownFields.traverse(visitor: &visitor)
   }
 
-  package static func ==(lhs: WireRecordVerdict, rhs: WireRecordVerdict) -> Bool {
+  package static func ==(lhs: WireAcknowledgement, rhs: WireAcknowledgement) -> Bool {
     if lhs.topic != rhs.topic {return false}
     if lhs.partition != rhs.partition {return false}
     if lhs.offset != rhs.offset {return false}
     if lhs.count != rhs.count {return false}
-    if lhs.verdict != rhs.verdict {return false}
+    if lhs.type != rhs.type {return false}
     if lhs._delayMs != rhs._delayMs {return false}
     if lhs.reason != rhs.reason {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
@@ -955,7 +956,7 @@ nonisolated extension WireRecordVerdict: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension WireAcknowledgeResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".AcknowledgeResponse"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}refused\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}errors\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -963,28 +964,28 @@ nonisolated extension WireAcknowledgeResponse: SwiftProtobuf.Message, SwiftProto
       // allocates stack space for every case branch when no optimizations are
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
-      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.refused) }()
+      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.errors) }()
       default: break
       }
     }
   }
 
   package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    if !self.refused.isEmpty {
-      try visitor.visitRepeatedMessageField(value: self.refused, fieldNumber: 1)
+    if !self.errors.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.errors, fieldNumber: 1)
     }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireAcknowledgeResponse, rhs: WireAcknowledgeResponse) -> Bool {
-    if lhs.refused != rhs.refused {return false}
+    if lhs.errors != rhs.errors {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
 }
 
-nonisolated extension WireRefusedVerdict: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
-  package static let protoMessageName: String = _protobuf_package + ".RefusedVerdict"
+nonisolated extension WireAcknowledgementError: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".AcknowledgementError"
   package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}index\0\u{1}error\0\u{1}message\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
@@ -1018,7 +1019,7 @@ nonisolated extension WireRefusedVerdict: SwiftProtobuf.Message, SwiftProtobuf._
     try unknownFields.traverse(visitor: &visitor)
   }
 
-  package static func ==(lhs: WireRefusedVerdict, rhs: WireRefusedVerdict) -> Bool {
+  package static func ==(lhs: WireAcknowledgementError, rhs: WireAcknowledgementError) -> Bool {
     if lhs._index != rhs._index {return false}
     if lhs.error != rhs.error {return false}
     if lhs.message != rhs.message {return false}
@@ -1324,7 +1325,7 @@ nonisolated extension WireBlockedQueuePartition: SwiftProtobuf.Message, SwiftPro
 
 nonisolated extension WireQueuePartitionDescription: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".QueuePartitionDescription"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}topic\0\u{1}partition\0\u{3}start_offset\0\u{3}next_offset\0\u{1}unfinished\0\u{1}delayed\0\u{3}given_up\0\u{1}missed\0\u{1}held\0\u{3}behind_key\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}topic\0\u{1}partition\0\u{3}start_offset\0\u{3}next_offset\0\u{1}unfinished\0\u{1}delayed\0\u{1}discarded\0\u{1}expired\0\u{1}acquired\0\u{3}blocked_by_key\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1338,10 +1339,10 @@ nonisolated extension WireQueuePartitionDescription: SwiftProtobuf.Message, Swif
       case 4: try { try decoder.decodeSingularInt64Field(value: &self._nextOffset) }()
       case 5: try { try decoder.decodeSingularInt32Field(value: &self.unfinished) }()
       case 6: try { try decoder.decodeSingularInt32Field(value: &self.delayed) }()
-      case 7: try { try decoder.decodeSingularInt64Field(value: &self.givenUp) }()
-      case 8: try { try decoder.decodeSingularInt64Field(value: &self.missed) }()
-      case 9: try { try decoder.decodeRepeatedMessageField(value: &self.held) }()
-      case 10: try { try decoder.decodeSingularInt32Field(value: &self.behindKey) }()
+      case 7: try { try decoder.decodeSingularInt64Field(value: &self.discarded) }()
+      case 8: try { try decoder.decodeSingularInt64Field(value: &self.expired) }()
+      case 9: try { try decoder.decodeRepeatedMessageField(value: &self.acquired) }()
+      case 10: try { try decoder.decodeSingularInt32Field(value: &self.blockedByKey) }()
       default: break
       }
     }
@@ -1370,17 +1371,17 @@ nonisolated extension WireQueuePartitionDescription: SwiftProtobuf.Message, Swif
     if self.delayed != 0 {
       try visitor.visitSingularInt32Field(value: self.delayed, fieldNumber: 6)
     }
-    if self.givenUp != 0 {
-      try visitor.visitSingularInt64Field(value: self.givenUp, fieldNumber: 7)
+    if self.discarded != 0 {
+      try visitor.visitSingularInt64Field(value: self.discarded, fieldNumber: 7)
     }
-    if self.missed != 0 {
-      try visitor.visitSingularInt64Field(value: self.missed, fieldNumber: 8)
+    if self.expired != 0 {
+      try visitor.visitSingularInt64Field(value: self.expired, fieldNumber: 8)
     }
-    if !self.held.isEmpty {
-      try visitor.visitRepeatedMessageField(value: self.held, fieldNumber: 9)
+    if !self.acquired.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.acquired, fieldNumber: 9)
     }
-    if self.behindKey != 0 {
-      try visitor.visitSingularInt32Field(value: self.behindKey, fieldNumber: 10)
+    if self.blockedByKey != 0 {
+      try visitor.visitSingularInt32Field(value: self.blockedByKey, fieldNumber: 10)
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1392,18 +1393,18 @@ nonisolated extension WireQueuePartitionDescription: SwiftProtobuf.Message, Swif
     if lhs._nextOffset != rhs._nextOffset {return false}
     if lhs.unfinished != rhs.unfinished {return false}
     if lhs.delayed != rhs.delayed {return false}
-    if lhs.givenUp != rhs.givenUp {return false}
-    if lhs.missed != rhs.missed {return false}
-    if lhs.held != rhs.held {return false}
-    if lhs.behindKey != rhs.behindKey {return false}
+    if lhs.discarded != rhs.discarded {return false}
+    if lhs.expired != rhs.expired {return false}
+    if lhs.acquired != rhs.acquired {return false}
+    if lhs.blockedByKey != rhs.blockedByKey {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
 }
 
-nonisolated extension WireHeldRecords: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
-  package static let protoMessageName: String = _protobuf_package + ".HeldRecords"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}offset\0\u{1}count\0\u{1}worker\0\u{1}since\0\u{3}delivery_count\0")
+nonisolated extension WireAcquiredRange: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".AcquiredRange"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}offset\0\u{1}count\0\u{1}worker\0\u{3}acquired_at\0\u{3}delivery_count\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1414,7 +1415,7 @@ nonisolated extension WireHeldRecords: SwiftProtobuf.Message, SwiftProtobuf._Mes
       case 1: try { try decoder.decodeSingularInt64Field(value: &self._offset) }()
       case 2: try { try decoder.decodeSingularInt32Field(value: &self.count) }()
       case 3: try { try decoder.decodeSingularStringField(value: &self.worker) }()
-      case 4: try { try decoder.decodeSingularInt64Field(value: &self.since) }()
+      case 4: try { try decoder.decodeSingularInt64Field(value: &self.acquiredAt) }()
       case 5: try { try decoder.decodeSingularInt32Field(value: &self.deliveryCount) }()
       default: break
       }
@@ -1435,8 +1436,8 @@ nonisolated extension WireHeldRecords: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if !self.worker.isEmpty {
       try visitor.visitSingularStringField(value: self.worker, fieldNumber: 3)
     }
-    if self.since != 0 {
-      try visitor.visitSingularInt64Field(value: self.since, fieldNumber: 4)
+    if self.acquiredAt != 0 {
+      try visitor.visitSingularInt64Field(value: self.acquiredAt, fieldNumber: 4)
     }
     if self.deliveryCount != 0 {
       try visitor.visitSingularInt32Field(value: self.deliveryCount, fieldNumber: 5)
@@ -1444,11 +1445,11 @@ nonisolated extension WireHeldRecords: SwiftProtobuf.Message, SwiftProtobuf._Mes
     try unknownFields.traverse(visitor: &visitor)
   }
 
-  package static func ==(lhs: WireHeldRecords, rhs: WireHeldRecords) -> Bool {
+  package static func ==(lhs: WireAcquiredRange, rhs: WireAcquiredRange) -> Bool {
     if lhs._offset != rhs._offset {return false}
     if lhs.count != rhs.count {return false}
     if lhs.worker != rhs.worker {return false}
-    if lhs.since != rhs.since {return false}
+    if lhs.acquiredAt != rhs.acquiredAt {return false}
     if lhs.deliveryCount != rhs.deliveryCount {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true

@@ -58,7 +58,7 @@ package nonisolated enum WireTransactionOutcome: SwiftProtobuf.Enum, Swift.CaseI
 
 }
 
-/// Who writes a transaction. Its epoch rises with each one.
+/// Identifies a transactional producer. The epoch is bumped with each transaction.
 package nonisolated struct WireTransactionProducer: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -99,11 +99,11 @@ package nonisolated struct WireInitializeTransactionsRequest: Sendable {
 
   package var transactionalID: String = String()
 
-  /// A transaction that is open for longer is aborted; 60 s when 0, and transaction.max.timeout.ms at most.
+  /// The transaction timeout. Defaults to 60 s; at most transaction.max.timeout.ms.
   package var timeoutMs: Int32 = 0
 
-  /// Set by a producer that starts over after an error. It gets PRODUCER_FENCED if another has taken over since, and does
-  /// not fence that one.
+  /// Set by a producer that reinitializes after an error. If a newer producer has taken over, the request fails with
+  /// PRODUCER_FENCED and does not fence the newer one.
   package var producerID: Int64 {
     get {_producerID ?? 0}
     set {_producerID = newValue}
@@ -136,7 +136,7 @@ package nonisolated struct WireTransactionOffsetsRequest: Sendable {
   /// Clears the value of `producer`. Subsequent reads from it will return its default value.
   package mutating func clearProducer() {self._producer = nil}
 
-  /// With a member and its epoch, the call fails if the member does not have all of the partitions any more.
+  /// If this names a member and its epoch, the request fails unless the member still owns all of the partitions.
   package var commit: WireCommitOffsetsRequest {
     get {_commit ?? WireCommitOffsetsRequest()}
     set {_commit = newValue}
@@ -192,10 +192,10 @@ package nonisolated struct WireListTransactionsRequest: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Only this one.
+  /// If set, lists only this transactional id.
   package var transactionalID: String = String()
 
-  /// Only those that are open, or about to end.
+  /// Lists only transactions that are ongoing or completing.
   package var openOnly: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -229,12 +229,12 @@ package nonisolated struct WireTransactionDescription: Sendable {
   /// Clears the value of `producer`. Subsequent reads from it will return its default value.
   package mutating func clearProducer() {self._producer = nil}
 
-  /// In Kafka's words: Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit or CompleteAbort.
+  /// Kafka's state name: Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit or CompleteAbort.
   package var state: String = String()
 
   package var timeoutMs: Int32 = 0
 
-  /// When it began, in milliseconds since 1970; absent unless it is open or about to end.
+  /// Milliseconds since the Unix epoch. Set only while the transaction is ongoing or completing.
   package var startedAt: Int64 {
     get {_startedAt ?? 0}
     set {_startedAt = newValue}
@@ -248,7 +248,7 @@ package nonisolated struct WireTransactionDescription: Sendable {
 
   package var groups: [String] = []
 
-  /// The broker that coordinates it.
+  /// The broker id of the transaction coordinator.
   package var coordinator: Int32 {
     get {_coordinator ?? 0}
     set {_coordinator = newValue}
@@ -298,7 +298,7 @@ package nonisolated struct WireDescribeProducersRequest: Sendable {
 
   package var partition: Int32 = 0
 
-  /// Only those with an open transaction.
+  /// Returns only producers with an open transaction.
   package var openOnly: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -341,15 +341,15 @@ package nonisolated struct WirePartitionProducer: Sendable {
   /// Clears the value of `producerEpoch`. Subsequent reads from it will return its default value.
   package mutating func clearProducerEpoch() {self._producerEpoch = nil}
 
-  /// -1 if it has written nothing in this epoch.
+  /// -1 if the producer has written nothing in this epoch.
   package var lastSequence: Int32 = 0
 
   package var lastTimestamp: Int64 = 0
 
-  /// Of the coordinator that ended its last transaction; -1 for none.
+  /// The epoch of the coordinator that wrote the last transaction marker; -1 for none.
   package var coordinatorEpoch: Int32 = 0
 
-  /// Where its open transaction begins. Readers of committed records wait there.
+  /// The first offset of the open transaction, beyond which read-committed consumers cannot advance.
   package var transactionStart: Int64 {
     get {_transactionStart ?? 0}
     set {_transactionStart = newValue}
@@ -377,7 +377,7 @@ package nonisolated struct WireAbortInPartitionRequest: Sendable {
 
   package var partition: Int32 = 0
 
-  /// The offset at which the transaction begins.
+  /// The first offset of the transaction.
   package var transactionStart: Int64 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()

@@ -34,53 +34,52 @@ package nonisolated struct WireRegisterBrokerRequest: Sendable {
 
   package var brokerID: Int32 = 0
 
-  /// Fresh with every start of the process.
+  /// Generated at every process start.
   package var incarnationID: Data = Data()
 
-  /// Address for clients and for other brokers.
+  /// The address for clients and other brokers.
   package var host: String = String()
 
   package var port: Int32 = 0
 
   package var rack: String = String()
 
-  /// The log directories that are open. None of them is in `offline_log_directory_ids` too.
+  /// The online log directories. Disjoint from `offline_log_directory_ids`.
   package var logDirectoryIds: [Data] = []
 
-  /// The epoch under which the broker last stopped cleanly; -1 without proof of a clean stop.
+  /// The broker epoch at the last clean shutdown; -1 if there is no proof of a clean shutdown.
   package var previousBrokerEpoch: Int64 = 0
 
-  /// Highest metadata feature level this binary understands, and the lowest.
+  /// The highest and the lowest metadata level that this binary supports.
   package var maxFeatureLevel: Int32 = 0
 
   package var minFeatureLevel: Int32 = 0
 
-  /// Log directories that are configured and can't be used, as far as their ids are known.
+  /// The configured log directories that are offline and whose ids are known.
   package var offlineLogDirectoryIds: [Data] = []
 
-  /// How many more are configured and can't be opened, so that their ids are not known. As many
-  /// directories of the last registration may be absent here without being taken for lost.
+  /// The number of configured directories that cannot be opened and whose ids are therefore unknown. Up to this many
+  /// directories of the previous registration may be absent without being considered lost.
   package var missingLogDirectories: Int32 = 0
 
   /// The broker's own `flush.policy`, for topics that have none: commit, interval or os. With another value a
   /// broker that crashed stays an eligible leader replica only if it is the last one.
   package var flushPolicy: String = String()
 
-  /// Its listeners besides the one at `host` and `port`, each as NAME://host:port.
+  /// The listeners other than `host` and `port`, each as NAME://host:port.
   package var otherListeners: [String] = []
 
-  /// One of its log directories was last closed in order before `previous_broker_epoch`: it was out of use since then,
-  /// or has been put back into that state.
-  package var isDirectoryBehind: Bool = false
+  /// True if a log directory was last shut down cleanly before `previous_broker_epoch`, because it has been unused since
+  /// then or was restored to an older state.
+  package var isDirectoryStale: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 }
 
-/// A new registration takes away every mark of an offline replica that the broker had: it looks at its
-/// logs anew, and reports what it finds before it lets itself be unfenced, that is, before its heartbeats
-/// say that it has applied its registration.
+/// A new registration clears the broker's offline replica marks. The broker rechecks its logs and reports the results
+/// before it is unfenced, that is, before its heartbeats show that it has applied its registration record.
 ///
 /// The broker leaves every ISR. Among the eligible leader replicas it keeps its place
 /// - where the flush policy is `commit`: everything that was ever committed is on its stable storage;
@@ -96,8 +95,8 @@ package nonisolated struct WireRegisterBrokerResponse: Sendable {
 
   package var brokerEpoch: Int64 = 0
 
-  /// A log directory that the broker had is gone. A log that is nowhere, of a partition that was assigned to
-  /// the broker before this registration, was lost with it, and not just never made: see `is_lost`.
+  /// True if one of the broker's log directories is gone. A missing log of a partition that was assigned before this
+  /// registration was then lost, rather than never created. See `is_lost`.
   package var hasLostDirectories_p: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -114,7 +113,7 @@ package nonisolated struct WireHeartbeatRequest: Sendable {
 
   package var brokerEpoch: Int64 = 0
 
-  /// End, exclusive, of the metadata this broker has applied.
+  /// The exclusive end offset of the metadata that this broker has applied.
   package var appliedOffset: Int64 = 0
 
   package var wantFence: Bool = false
@@ -138,22 +137,22 @@ package nonisolated struct WireHeartbeatRequest: Sendable {
   fileprivate var _report: WireBrokerReport? = nil
 }
 
-/// What a broker observes and how it is configured. The controller keeps it in memory only.
+/// A broker's observations and configuration. The controller keeps them only in memory.
 package nonisolated struct WireBrokerReport: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// The result of the last `Replica.Probe` of each other unfenced broker. One without a result yet is left out.
+  /// The result of the last `Replica.Probe` of each other unfenced broker. Brokers without a result are omitted.
   package var probes: [WireBrokerReport.Probe] = []
 
-  /// The last response listed this broker as ready. A new active controller takes that over.
+  /// True if the last response listed this broker as ready. A new active controller adopts this state.
   package var wasReady: Bool = false
 
-  /// A data event loop makes no progress, which is why `want_fence` is set.
+  /// True if `want_fence` is set because a data event loop has stalled.
   package var hasStalledLoop_p: Bool = false
 
-  /// What the broker would create an internal topic with; 0 where its configuration does not say.
+  /// The broker's settings for creating internal topics; 0 if not configured.
   package var internalReplicationFactor: Int32 = 0
 
   package var internalSegmentBytes: Int32 = 0
@@ -169,7 +168,7 @@ package nonisolated struct WireBrokerReport: Sendable {
 
     package var brokerEpoch: Int64 = 0
 
-    package var isReached: Bool = false
+    package var isReachable: Bool = false
 
     package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -190,7 +189,7 @@ package nonisolated struct WireHeartbeatResponse: Sendable {
 
   package var shouldShutDown: Bool = false
 
-  /// Present if the request had a report, and the controller's release tracks readiness.
+  /// Present if the request had a report and the controller's release tracks readiness.
   package var readiness: WireReadinessReport {
     get {_readiness ?? WireReadinessReport()}
     set {_readiness = newValue}
@@ -207,7 +206,7 @@ package nonisolated struct WireHeartbeatResponse: Sendable {
   fileprivate var _readiness: WireReadinessReport? = nil
 }
 
-/// The brokers that their peers have reached for `broker.stabilization.ms`.
+/// The brokers that have been reachable by their peers for `broker.stabilization.ms`.
 package nonisolated struct WireReadinessReport: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -216,7 +215,7 @@ package nonisolated struct WireReadinessReport: Sendable {
   /// Broker epochs by broker id.
   package var readyBrokers: Dictionary<Int32,Int64> = [:]
 
-  /// Why the broker that sent the heartbeat is not among them.
+  /// Why the broker that sent the heartbeat is not ready.
   package var reason: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -292,7 +291,7 @@ package nonisolated struct WireAlterPartitionResponse: Sendable {
 
     package var partition: Int32 = 0
 
-    /// Kafka's error name; empty when accepted.
+    /// The Kafka error name; empty on success.
     package var error: String = String()
 
     package var leaderID: Int32 = 0
@@ -311,8 +310,8 @@ package nonisolated struct WireAlterPartitionResponse: Sendable {
   package init() {}
 }
 
-/// At most 10,000 replicas. Each is taken or refused by itself. A broker asks again until it is answered;
-/// a refusal is final, but for NOT_CONTROLLER.
+/// Reports at most 10,000 replicas, each of which is accepted or rejected independently. The broker retries until it
+/// gets a response. All errors except NOT_CONTROLLER are final.
 ///
 /// What was reported holds until the broker reports otherwise or registers anew. Whenever the metadata
 /// contradict what it knows, a broker reports once more:
@@ -336,19 +335,19 @@ package nonisolated struct WireReportReplicasRequest: Sendable {
     package typealias RawValue = Int
     case unspecified // = 0
 
-    /// Its log can't be used until something changes; what is on the disk may still be good. It leaves the
-    /// ISR, and becomes an eligible leader replica where the ISR is then below min.insync.replicas.
+    /// The log is unusable for now, but its data may be intact. The replica leaves the ISR, and joins the ELR if the ISR
+    /// falls below min.insync.replicas.
     case offline // = 1
 
-    /// Committed records are known to be missing or bad. It leaves the ISR, and the ELR too if another
-    /// live replica is in one of them.
-    case damaged // = 2
+    /// Committed records are missing or corrupt. The replica leaves the ISR. It also leaves the ELR if another live
+    /// replica is in the ISR or the ELR.
+    case corrupt // = 2
 
-    /// It can be used again: all that it lacks can be fetched from the leader, or it lacks nothing.
+    /// The log is usable again. Any missing records can be fetched from the leader.
     case online // = 3
 
-    /// Its disk has no room for records, but can be read. Like OFFLINE if another live replica is in the ISR or
-    /// the ELR; otherwise nothing changes, and it may go on leading.
+    /// The disk is full but readable. Treated as OFFLINE if another live replica is in the ISR or the ELR. Otherwise
+    /// nothing changes, and the replica may remain the leader.
     case full // = 4
     case UNRECOGNIZED(Int)
 
@@ -360,7 +359,7 @@ package nonisolated struct WireReportReplicasRequest: Sendable {
       switch rawValue {
       case 0: self = .unspecified
       case 1: self = .offline
-      case 2: self = .damaged
+      case 2: self = .corrupt
       case 3: self = .online
       case 4: self = .full
       default: self = .UNRECOGNIZED(rawValue)
@@ -371,7 +370,7 @@ package nonisolated struct WireReportReplicasRequest: Sendable {
       switch self {
       case .unspecified: return 0
       case .offline: return 1
-      case .damaged: return 2
+      case .corrupt: return 2
       case .online: return 3
       case .full: return 4
       case .UNRECOGNIZED(let i): return i
@@ -382,7 +381,7 @@ package nonisolated struct WireReportReplicasRequest: Sendable {
     package static let allCases: [WireReportReplicasRequest.State] = [
       .unspecified,
       .offline,
-      .damaged,
+      .corrupt,
       .online,
       .full,
     ]
@@ -400,9 +399,9 @@ package nonisolated struct WireReportReplicasRequest: Sendable {
 
     package var state: WireReportReplicasRequest.State = .unspecified
 
-    /// The newest leader epoch that its log knows of, if that is later than the one that the broker was
-    /// told of. Where it is later than the controller's too, the metadata are older than the log, and what
-    /// they say of the partition's ISR is not true any more: nobody is elected before RestoreTopic.
+    /// The latest leader epoch in the log, if it is later than the epoch in the broker's metadata. If it is also later
+    /// than the controller's, the metadata is older than the log and its ISR is invalid, so no leader is elected until
+    /// RestoreTopic.
     package var logEpoch: Int32 {
       get {_logEpoch ?? 0}
       set {_logEpoch = newValue}
@@ -412,13 +411,12 @@ package nonisolated struct WireReportReplicasRequest: Sendable {
     /// Clears the value of `logEpoch`. Subsequent reads from it will return its default value.
     package mutating func clearLogEpoch() {self._logEpoch = nil}
 
-    /// Everything that it had is gone with its disk, and it starts anew: it leaves the ISR and the ELR, even if
-    /// nobody else is in them. Heeded before the broker is unfenced, and of a replica that was offline.
+    /// True if the log was lost with its disk and restarts empty. The replica leaves the ISR and the ELR, even as their
+    /// last member. Honored before the broker is unfenced, and for a replica that was offline.
     package var isLost: Bool = false
 
-    /// Where its log ends: the leader epoch of its last record, -1 without records, and its end offset. Told,
-    /// again and again, while the partition has no leader and the topic allows unclean elections, which the
-    /// best log wins.
+    /// The leader epoch of the last record (-1 for an empty log) and the log end offset. Reported repeatedly while the
+    /// partition has no leader and the topic allows unclean elections, which the most complete log wins.
     package var lastEpoch: Int32 {
       get {_lastEpoch ?? 0}
       set {_lastEpoch = newValue}
@@ -446,7 +444,7 @@ package nonisolated struct WireReportReplicasResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// One for each replica of the request, in its order.
+  /// One result per replica, in request order.
   package var replicas: [WireReportReplicasResponse.ReplicaResult] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -460,8 +458,8 @@ package nonisolated struct WireReportReplicasResponse: Sendable {
 
     package var partition: Int32 = 0
 
-    /// Kafka's error name, empty when it was taken: UNKNOWN_TOPIC_ID and UNKNOWN_TOPIC_OR_PARTITION (it may
-    /// have been deleted), NOT_LEADER_OR_FOLLOWER (the broker holds no replica of it), INVALID_REQUEST.
+    /// Empty on success. Otherwise UNKNOWN_TOPIC_ID or UNKNOWN_TOPIC_OR_PARTITION (the topic may have been deleted),
+    /// NOT_LEADER_OR_FOLLOWER (the broker hosts no such replica), or INVALID_REQUEST.
     package var error: String = String()
 
     package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -509,9 +507,9 @@ package nonisolated struct WireReportLoadRequest: Sendable {
 
   package var brokerEpoch: Int64 = 0
 
-  /// Every partition that is not idle is named; otherwise only those whose load has changed since the last report
-  /// that was answered.
-  package var isComplete: Bool = false
+  /// If true, `partitions` lists every partition that is not idle. Otherwise it lists only those whose load has changed
+  /// since the last acknowledged report.
+  package var isFullReport: Bool = false
 
   package var disks: [WireReportLoadRequest.Disk] = []
 
@@ -545,11 +543,11 @@ package nonisolated struct WireReportLoadRequest: Sendable {
 
     package var partition: Int32 = 0
 
-    /// What this broker's replica takes on its disk.
+    /// The disk space that this broker's replica uses.
     package var size: Int64 = 0
 
-    /// A second, over the last minute or so: record bytes written by clients, read by clients, and their requests.
-    /// All 0 where the broker follows and serves nobody.
+    /// Produced bytes, fetched bytes and client requests per second, averaged over about a minute. All are 0 for a
+    /// follower that serves no clients.
     package var bytesIn: Int64 = 0
 
     package var bytesOut: Int64 = 0
@@ -569,8 +567,8 @@ package nonisolated struct WireReportLoadResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// This controller has not heard everything: the next report is to be complete.
-  package var wantsAll: Bool = false
+  /// True if the controller lacks earlier reports, so that the next report must be a full one.
+  package var needsFullReport: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -583,7 +581,7 @@ fileprivate nonisolated let _protobuf_package = "millrace.internal.v1"
 
 nonisolated extension WireRegisterBrokerRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".RegisterBrokerRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}broker_id\0\u{3}incarnation_id\0\u{1}host\0\u{1}port\0\u{1}rack\0\u{3}log_directory_ids\0\u{3}previous_broker_epoch\0\u{3}max_feature_level\0\u{3}min_feature_level\0\u{3}offline_log_directory_ids\0\u{3}missing_log_directories\0\u{3}flush_policy\0\u{3}other_listeners\0\u{3}is_directory_behind\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}broker_id\0\u{3}incarnation_id\0\u{1}host\0\u{1}port\0\u{1}rack\0\u{3}log_directory_ids\0\u{3}previous_broker_epoch\0\u{3}max_feature_level\0\u{3}min_feature_level\0\u{3}offline_log_directory_ids\0\u{3}missing_log_directories\0\u{3}flush_policy\0\u{3}other_listeners\0\u{3}is_directory_stale\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -605,7 +603,7 @@ nonisolated extension WireRegisterBrokerRequest: SwiftProtobuf.Message, SwiftPro
       case 12: try { try decoder.decodeSingularInt32Field(value: &self.missingLogDirectories) }()
       case 13: try { try decoder.decodeSingularStringField(value: &self.flushPolicy) }()
       case 14: try { try decoder.decodeRepeatedStringField(value: &self.otherListeners) }()
-      case 15: try { try decoder.decodeSingularBoolField(value: &self.isDirectoryBehind) }()
+      case 15: try { try decoder.decodeSingularBoolField(value: &self.isDirectoryStale) }()
       default: break
       }
     }
@@ -654,8 +652,8 @@ nonisolated extension WireRegisterBrokerRequest: SwiftProtobuf.Message, SwiftPro
     if !self.otherListeners.isEmpty {
       try visitor.visitRepeatedStringField(value: self.otherListeners, fieldNumber: 14)
     }
-    if self.isDirectoryBehind != false {
-      try visitor.visitSingularBoolField(value: self.isDirectoryBehind, fieldNumber: 15)
+    if self.isDirectoryStale != false {
+      try visitor.visitSingularBoolField(value: self.isDirectoryStale, fieldNumber: 15)
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -675,7 +673,7 @@ nonisolated extension WireRegisterBrokerRequest: SwiftProtobuf.Message, SwiftPro
     if lhs.missingLogDirectories != rhs.missingLogDirectories {return false}
     if lhs.flushPolicy != rhs.flushPolicy {return false}
     if lhs.otherListeners != rhs.otherListeners {return false}
-    if lhs.isDirectoryBehind != rhs.isDirectoryBehind {return false}
+    if lhs.isDirectoryStale != rhs.isDirectoryStale {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -827,7 +825,7 @@ nonisolated extension WireBrokerReport: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireBrokerReport.Probe: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = WireBrokerReport.protoMessageName + ".Probe"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}broker_id\0\u{3}broker_epoch\0\u{3}is_reached\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}broker_id\0\u{3}broker_epoch\0\u{3}is_reachable\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -837,7 +835,7 @@ nonisolated extension WireBrokerReport.Probe: SwiftProtobuf.Message, SwiftProtob
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularInt32Field(value: &self.brokerID) }()
       case 2: try { try decoder.decodeSingularInt64Field(value: &self.brokerEpoch) }()
-      case 3: try { try decoder.decodeSingularBoolField(value: &self.isReached) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.isReachable) }()
       default: break
       }
     }
@@ -850,8 +848,8 @@ nonisolated extension WireBrokerReport.Probe: SwiftProtobuf.Message, SwiftProtob
     if self.brokerEpoch != 0 {
       try visitor.visitSingularInt64Field(value: self.brokerEpoch, fieldNumber: 2)
     }
-    if self.isReached != false {
-      try visitor.visitSingularBoolField(value: self.isReached, fieldNumber: 3)
+    if self.isReachable != false {
+      try visitor.visitSingularBoolField(value: self.isReachable, fieldNumber: 3)
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -859,7 +857,7 @@ nonisolated extension WireBrokerReport.Probe: SwiftProtobuf.Message, SwiftProtob
   package static func ==(lhs: WireBrokerReport.Probe, rhs: WireBrokerReport.Probe) -> Bool {
     if lhs.brokerID != rhs.brokerID {return false}
     if lhs.brokerEpoch != rhs.brokerEpoch {return false}
-    if lhs.isReached != rhs.isReached {return false}
+    if lhs.isReachable != rhs.isReachable {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1205,7 +1203,7 @@ nonisolated extension WireReportReplicasRequest: SwiftProtobuf.Message, SwiftPro
 }
 
 nonisolated extension WireReportReplicasRequest.State: SwiftProtobuf._ProtoNameProviding {
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0STATE_UNSPECIFIED\0\u{1}OFFLINE\0\u{1}DAMAGED\0\u{1}ONLINE\0\u{1}FULL\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0STATE_UNSPECIFIED\0\u{1}OFFLINE\0\u{1}CORRUPT\0\u{1}ONLINE\0\u{1}FULL\0")
 }
 
 nonisolated extension WireReportReplicasRequest.Replica: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
@@ -1414,7 +1412,7 @@ nonisolated extension WireAllocateProducerIdsResponse: SwiftProtobuf.Message, Sw
 
 nonisolated extension WireReportLoadRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ReportLoadRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}broker_id\0\u{3}broker_epoch\0\u{3}is_complete\0\u{1}disks\0\u{1}partitions\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}broker_id\0\u{3}broker_epoch\0\u{3}is_full_report\0\u{1}disks\0\u{1}partitions\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1424,7 +1422,7 @@ nonisolated extension WireReportLoadRequest: SwiftProtobuf.Message, SwiftProtobu
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularInt32Field(value: &self.brokerID) }()
       case 2: try { try decoder.decodeSingularInt64Field(value: &self.brokerEpoch) }()
-      case 3: try { try decoder.decodeSingularBoolField(value: &self.isComplete) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.isFullReport) }()
       case 4: try { try decoder.decodeRepeatedMessageField(value: &self.disks) }()
       case 5: try { try decoder.decodeRepeatedMessageField(value: &self.partitions) }()
       default: break
@@ -1439,8 +1437,8 @@ nonisolated extension WireReportLoadRequest: SwiftProtobuf.Message, SwiftProtobu
     if self.brokerEpoch != 0 {
       try visitor.visitSingularInt64Field(value: self.brokerEpoch, fieldNumber: 2)
     }
-    if self.isComplete != false {
-      try visitor.visitSingularBoolField(value: self.isComplete, fieldNumber: 3)
+    if self.isFullReport != false {
+      try visitor.visitSingularBoolField(value: self.isFullReport, fieldNumber: 3)
     }
     if !self.disks.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.disks, fieldNumber: 4)
@@ -1454,7 +1452,7 @@ nonisolated extension WireReportLoadRequest: SwiftProtobuf.Message, SwiftProtobu
   package static func ==(lhs: WireReportLoadRequest, rhs: WireReportLoadRequest) -> Bool {
     if lhs.brokerID != rhs.brokerID {return false}
     if lhs.brokerEpoch != rhs.brokerEpoch {return false}
-    if lhs.isComplete != rhs.isComplete {return false}
+    if lhs.isFullReport != rhs.isFullReport {return false}
     if lhs.disks != rhs.disks {return false}
     if lhs.partitions != rhs.partitions {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
@@ -1559,7 +1557,7 @@ nonisolated extension WireReportLoadRequest.PartitionLoad: SwiftProtobuf.Message
 
 nonisolated extension WireReportLoadResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ReportLoadResponse"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}wants_all\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}needs_full_report\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1567,21 +1565,21 @@ nonisolated extension WireReportLoadResponse: SwiftProtobuf.Message, SwiftProtob
       // allocates stack space for every case branch when no optimizations are
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
-      case 1: try { try decoder.decodeSingularBoolField(value: &self.wantsAll) }()
+      case 1: try { try decoder.decodeSingularBoolField(value: &self.needsFullReport) }()
       default: break
       }
     }
   }
 
   package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    if self.wantsAll != false {
-      try visitor.visitSingularBoolField(value: self.wantsAll, fieldNumber: 1)
+    if self.needsFullReport != false {
+      try visitor.visitSingularBoolField(value: self.needsFullReport, fieldNumber: 1)
     }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireReportLoadResponse, rhs: WireReportLoadResponse) -> Bool {
-    if lhs.wantsAll != rhs.wantsAll {return false}
+    if lhs.needsFullReport != rhs.needsFullReport {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -39,7 +39,7 @@ package nonisolated struct WireNodeEndpoint: Sendable {
   package init() {}
 }
 
-/// The state after exactly the records below `end_offset`, the last of which is of `epoch`.
+/// Identifies the snapshot of all records below `end_offset`. `epoch` is the epoch of the last of them.
 package nonisolated struct WireSnapshotID: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -71,29 +71,29 @@ package nonisolated struct WireVoteRequest: Sendable {
 
   package var lastEpochEndOffset: Int64 = 0
 
-  /// Asks whether a vote would be granted; casts none (KIP-996).
+  /// True for a pre-vote, which asks whether the vote would be granted without casting it (KIP-996).
   package var preVote: Bool = false
 
   package var voterID: Int32 = 0
 
-  /// Empty where the candidate does not know it; another directory than this one refuses.
+  /// Empty if the candidate does not know it. A voter with a different directory rejects the request.
   package var voterDirectoryID: Data = Data()
 
-  /// Whether the candidate remembers all that it acknowledged; false on a disk that is as formatted.
-  package var knowsPast: Bool {
-    get {_knowsPast ?? false}
-    set {_knowsPast = newValue}
+  /// True if the candidate still has everything that it acknowledged; false on a freshly formatted disk.
+  package var isStateIntact: Bool {
+    get {_isStateIntact ?? false}
+    set {_isStateIntact = newValue}
   }
-  /// Returns true if `knowsPast` has been explicitly set.
-  package var hasKnowsPast: Bool {self._knowsPast != nil}
-  /// Clears the value of `knowsPast`. Subsequent reads from it will return its default value.
-  package mutating func clearKnowsPast() {self._knowsPast = nil}
+  /// Returns true if `isStateIntact` has been explicitly set.
+  package var hasIsStateIntact: Bool {self._isStateIntact != nil}
+  /// Clears the value of `isStateIntact`. Subsequent reads from it will return its default value.
+  package mutating func clearIsStateIntact() {self._isStateIntact = nil}
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 
-  fileprivate var _knowsPast: Bool? = nil
+  fileprivate var _isStateIntact: Bool? = nil
 }
 
 package nonisolated struct WireVoteResponse: Sendable {
@@ -108,7 +108,7 @@ package nonisolated struct WireVoteResponse: Sendable {
 
   package var granted: Bool = false
 
-  /// Where the leader listens, if it is known; for those whose voter set is old.
+  /// The leader's endpoint, if known, for nodes with an outdated voter set.
   package var leaderEndpoint: WireNodeEndpoint {
     get {_leaderEndpoint ?? WireNodeEndpoint()}
     set {_leaderEndpoint = newValue}
@@ -118,15 +118,15 @@ package nonisolated struct WireVoteResponse: Sendable {
   /// Clears the value of `leaderEndpoint`. Subsequent reads from it will return its default value.
   package mutating func clearLeaderEndpoint() {self._leaderEndpoint = nil}
 
-  /// As in the request, of the voter; and where its log ends.
-  package var knowsPast: Bool {
-    get {_knowsPast ?? false}
-    set {_knowsPast = newValue}
+  /// The voter's counterpart of the request field, and the end of the voter's log.
+  package var isStateIntact: Bool {
+    get {_isStateIntact ?? false}
+    set {_isStateIntact = newValue}
   }
-  /// Returns true if `knowsPast` has been explicitly set.
-  package var hasKnowsPast: Bool {self._knowsPast != nil}
-  /// Clears the value of `knowsPast`. Subsequent reads from it will return its default value.
-  package mutating func clearKnowsPast() {self._knowsPast = nil}
+  /// Returns true if `isStateIntact` has been explicitly set.
+  package var hasIsStateIntact: Bool {self._isStateIntact != nil}
+  /// Clears the value of `isStateIntact`. Subsequent reads from it will return its default value.
+  package mutating func clearIsStateIntact() {self._isStateIntact = nil}
 
   package var lastEpoch: Int32 = 0
 
@@ -137,7 +137,7 @@ package nonisolated struct WireVoteResponse: Sendable {
   package init() {}
 
   fileprivate var _leaderEndpoint: WireNodeEndpoint? = nil
-  fileprivate var _knowsPast: Bool? = nil
+  fileprivate var _isStateIntact: Bool? = nil
 }
 
 package nonisolated struct WireBeginQuorumEpochRequest: Sendable {
@@ -160,7 +160,7 @@ package nonisolated struct WireBeginQuorumEpochRequest: Sendable {
   /// Clears the value of `leaderEndpoint`. Subsequent reads from it will return its default value.
   package mutating func clearLeaderEndpoint() {self._leaderEndpoint = nil}
 
-  /// The voter that is told: the answer of another disk under its id proves nothing.
+  /// The intended recipient. A response from another directory with the same node id must not count.
   package var voterID: Int32 = 0
 
   package var voterDirectoryID: Data = Data()
@@ -208,7 +208,7 @@ package nonisolated struct WireEndQuorumEpochRequest: Sendable {
 
   package var leaderEpoch: Int32 = 0
 
-  /// Voters in the order in which they should campaign.
+  /// The voters, in the order in which they should start elections.
   package var preferredSuccessors: [Int32] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -262,15 +262,15 @@ package nonisolated struct WireFetchLogRequest: Sendable {
 
   package var maxWaitMs: Int32 = 0
 
-  /// The high watermark the replica knows, so that a change of it alone is worth an answer (KIP-1166).
+  /// The replica's high watermark. The leader responds early if its own is different (KIP-1166).
   package var highWatermark: Int64 = 0
 
-  /// The levels of metadata records that the sender can write and read.
+  /// The range of metadata levels that the sender supports.
   package var minMetadataLevel: Int32 = 0
 
   package var maxMetadataLevel: Int32 = 0
 
-  /// Everything below `fetch_offset` is on stable storage, as it is on every controller.
+  /// True if all records below `fetch_offset` are on stable storage. Always true for controllers.
   package var durable: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -293,7 +293,7 @@ package nonisolated struct WireFetchLogResponse: Sendable {
 
   package var logStartOffset: Int64 = 0
 
-  /// Set when the replica's log differs: truncate to the smaller of this and the end of that epoch.
+  /// Set if the replica's log has diverged. Truncate to the smaller of this end offset and the local end of that epoch.
   package var diverging: WireDivergingEpoch {
     get {_diverging ?? WireDivergingEpoch()}
     set {_diverging = newValue}
@@ -312,7 +312,7 @@ package nonisolated struct WireFetchLogResponse: Sendable {
   /// Clears the value of `leaderEndpoint`. Subsequent reads from it will return its default value.
   package mutating func clearLeaderEndpoint() {self._leaderEndpoint = nil}
 
-  /// Set when the records asked for are gone: fetch this snapshot, and go on from its end.
+  /// Set if the requested records have been deleted. Fetch this snapshot and continue from its end offset.
   package var snapshot: WireSnapshotID {
     get {_snapshot ?? WireSnapshotID()}
     set {_snapshot = newValue}
@@ -322,7 +322,7 @@ package nonisolated struct WireFetchLogResponse: Sendable {
   /// Clears the value of `snapshot`. Subsequent reads from it will return its default value.
   package mutating func clearSnapshot() {self._snapshot = nil}
 
-  /// Whole record batches v2 from `fetch_offset` on.
+  /// Complete record batches v2, starting at `fetch_offset`.
   package var recordBatches: Data = Data()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -336,7 +336,7 @@ package nonisolated struct WireFetchLogResponse: Sendable {
     case offsetOutOfRange // = 4
     case inconsistentCluster // = 5
 
-    /// The log on disk could not be read; ask again later.
+    /// The log could not be read. Retry later.
     case unavailable // = 6
     case UNRECOGNIZED(Int)
 
@@ -426,7 +426,7 @@ package nonisolated struct WireFetchSnapshotRequest: Sendable {
   /// Clears the value of `snapshot`. Subsequent reads from it will return its default value.
   package mutating func clearSnapshot() {self._snapshot = nil}
 
-  /// The first byte wanted.
+  /// The first byte to fetch.
   package var position: Int64 = 0
 
   package var maxBytes: Int32 = 0
@@ -458,7 +458,7 @@ package nonisolated struct WireFetchSnapshotResponse: Sendable {
   /// Clears the value of `leaderEndpoint`. Subsequent reads from it will return its default value.
   package mutating func clearLeaderEndpoint() {self._leaderEndpoint = nil}
 
-  /// Of the whole snapshot, in bytes.
+  /// The total size of the snapshot, in bytes.
   package var size: Int64 = 0
 
   package var position: Int64 = 0
@@ -474,11 +474,11 @@ package nonisolated struct WireFetchSnapshotResponse: Sendable {
     case fencedEpoch // = 2
     case unknownEpoch // = 3
 
-    /// Replaced by a newer one: fetch from the log again to learn which.
+    /// The snapshot was superseded. Fetch from the log again to learn the new snapshot id.
     case snapshotNotFound // = 4
     case positionOutOfRange // = 5
 
-    /// The file could not be read; ask again later.
+    /// The file could not be read. Retry later.
     case unavailable // = 6
     case UNRECOGNIZED(Int)
 
@@ -649,7 +649,7 @@ nonisolated extension WireSnapshotID: SwiftProtobuf.Message, SwiftProtobuf._Mess
 
 nonisolated extension WireVoteRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".VoteRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}candidate_epoch\0\u{3}candidate_id\0\u{3}candidate_directory_id\0\u{3}last_epoch\0\u{3}last_epoch_end_offset\0\u{3}pre_vote\0\u{3}voter_id\0\u{3}voter_directory_id\0\u{3}knows_past\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}candidate_epoch\0\u{3}candidate_id\0\u{3}candidate_directory_id\0\u{3}last_epoch\0\u{3}last_epoch_end_offset\0\u{3}pre_vote\0\u{3}voter_id\0\u{3}voter_directory_id\0\u{3}is_state_intact\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -666,7 +666,7 @@ nonisolated extension WireVoteRequest: SwiftProtobuf.Message, SwiftProtobuf._Mes
       case 7: try { try decoder.decodeSingularBoolField(value: &self.preVote) }()
       case 8: try { try decoder.decodeSingularInt32Field(value: &self.voterID) }()
       case 9: try { try decoder.decodeSingularBytesField(value: &self.voterDirectoryID) }()
-      case 10: try { try decoder.decodeSingularBoolField(value: &self._knowsPast) }()
+      case 10: try { try decoder.decodeSingularBoolField(value: &self._isStateIntact) }()
       default: break
       }
     }
@@ -704,7 +704,7 @@ nonisolated extension WireVoteRequest: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if !self.voterDirectoryID.isEmpty {
       try visitor.visitSingularBytesField(value: self.voterDirectoryID, fieldNumber: 9)
     }
-    try { if let v = self._knowsPast {
+    try { if let v = self._isStateIntact {
       try visitor.visitSingularBoolField(value: v, fieldNumber: 10)
     } }()
     try unknownFields.traverse(visitor: &visitor)
@@ -720,7 +720,7 @@ nonisolated extension WireVoteRequest: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if lhs.preVote != rhs.preVote {return false}
     if lhs.voterID != rhs.voterID {return false}
     if lhs.voterDirectoryID != rhs.voterDirectoryID {return false}
-    if lhs._knowsPast != rhs._knowsPast {return false}
+    if lhs._isStateIntact != rhs._isStateIntact {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -728,7 +728,7 @@ nonisolated extension WireVoteRequest: SwiftProtobuf.Message, SwiftProtobuf._Mes
 
 nonisolated extension WireVoteResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".VoteResponse"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}epoch\0\u{3}leader_id\0\u{1}granted\0\u{3}leader_endpoint\0\u{3}knows_past\0\u{3}last_epoch\0\u{3}last_epoch_end_offset\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}epoch\0\u{3}leader_id\0\u{1}granted\0\u{3}leader_endpoint\0\u{3}is_state_intact\0\u{3}last_epoch\0\u{3}last_epoch_end_offset\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -740,7 +740,7 @@ nonisolated extension WireVoteResponse: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 2: try { try decoder.decodeSingularInt32Field(value: &self.leaderID) }()
       case 3: try { try decoder.decodeSingularBoolField(value: &self.granted) }()
       case 4: try { try decoder.decodeSingularMessageField(value: &self._leaderEndpoint) }()
-      case 5: try { try decoder.decodeSingularBoolField(value: &self._knowsPast) }()
+      case 5: try { try decoder.decodeSingularBoolField(value: &self._isStateIntact) }()
       case 6: try { try decoder.decodeSingularInt32Field(value: &self.lastEpoch) }()
       case 7: try { try decoder.decodeSingularInt64Field(value: &self.lastEpochEndOffset) }()
       default: break
@@ -765,7 +765,7 @@ nonisolated extension WireVoteResponse: SwiftProtobuf.Message, SwiftProtobuf._Me
     try { if let v = self._leaderEndpoint {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
     } }()
-    try { if let v = self._knowsPast {
+    try { if let v = self._isStateIntact {
       try visitor.visitSingularBoolField(value: v, fieldNumber: 5)
     } }()
     if self.lastEpoch != 0 {
@@ -782,7 +782,7 @@ nonisolated extension WireVoteResponse: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.leaderID != rhs.leaderID {return false}
     if lhs.granted != rhs.granted {return false}
     if lhs._leaderEndpoint != rhs._leaderEndpoint {return false}
-    if lhs._knowsPast != rhs._knowsPast {return false}
+    if lhs._isStateIntact != rhs._isStateIntact {return false}
     if lhs.lastEpoch != rhs.lastEpoch {return false}
     if lhs.lastEpochEndOffset != rhs.lastEpochEndOffset {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}

@@ -35,7 +35,7 @@ package nonisolated struct WireProbeRequest: Sendable {
   package init() {}
 }
 
-/// The process that has responded.
+/// Identifies the responding process.
 package nonisolated struct WireProbeResponse: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -63,13 +63,13 @@ package nonisolated struct WireReplicaFetchRequest: Sendable {
 
   package var brokerEpoch: Int64 = 0
 
-  /// For all partitions together.
+  /// The limit for all partitions together.
   package var maxBytes: Int32 = 0
 
   package var partitions: [WireReplicaFetchRequest.PartitionPosition] = []
 
-  /// How many record bytes clients read from the follower a second, over the last seconds: a leader that sends readers
-  /// to other replicas spreads them by that.
+  /// The record bytes per second that clients recently fetched from the follower. The leader uses this to balance
+  /// preferred read replicas.
   package var servedBytes: Int64 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -85,26 +85,26 @@ package nonisolated struct WireReplicaFetchRequest: Sendable {
 
     package var leaderEpoch: Int32 = 0
 
-    /// Everything below is appended here.
+    /// The follower's log end offset.
     package var fetchOffset: Int64 = 0
 
-    /// Epoch of the last batch below `fetch_offset`; -1 for an empty log.
+    /// The leader epoch of the last batch below `fetch_offset`; -1 for an empty log.
     package var lastFetchedEpoch: Int32 = 0
 
-    /// Everything below is on stable storage here.
+    /// All records below this offset are on the follower's stable storage.
     package var durableOffset: Int64 = 0
 
     package var logStartOffset: Int64 = 0
 
-    /// The high watermark this follower knows, so that a change of it alone is worth an answer.
+    /// The follower's high watermark. The leader sends an update if its own is different.
     package var highWatermark: Int64 = 0
 
-    /// The number of the question that this entry asks, different from all before it. With the number
-    /// that the partition had last, the entry asks nothing, and only tells how far the follower is.
-    package var question: UInt64 = 0
+    /// Identifies this fetch, and differs from all earlier ids. An entry that repeats the partition's last id is not a
+    /// new fetch and only reports the follower's progress.
+    package var fetchID: UInt64 = 0
 
-    /// The follower replicates the partition from here no longer.
-    package var isLeaving: Bool = false
+    /// True if the follower has stopped replicating the partition from this leader.
+    package var isRemoved: Bool = false
 
     package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -121,7 +121,7 @@ package nonisolated struct WireReplicaFetchResponse: Sendable {
 
   package var partitions: [WireReplicaFetchResponse.PartitionData] = []
 
-  /// The record batches of all partitions, in their order, each `size` bytes long.
+  /// The concatenated record batches of all partitions, in order. Each partition has `size` bytes.
   package var recordBatches: Data = Data()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -135,7 +135,7 @@ package nonisolated struct WireReplicaFetchResponse: Sendable {
 
     package var partition: Int32 = 0
 
-    /// Kafka's error name; empty when there is none.
+    /// The Kafka error name; empty on success.
     package var error: String = String()
 
     package var leaderEpoch: Int32 = 0
@@ -144,7 +144,7 @@ package nonisolated struct WireReplicaFetchResponse: Sendable {
 
     package var logStartOffset: Int64 = 0
 
-    /// With a diverging epoch nothing else in this entry counts but `leader_epoch`.
+    /// If this is set, `leader_epoch` and `diverging_end_offset` are the only other meaningful values.
     package var divergingEpoch: Int32 {
       get {_divergingEpoch ?? 0}
       set {_divergingEpoch = newValue}
@@ -156,19 +156,19 @@ package nonisolated struct WireReplicaFetchResponse: Sendable {
 
     package var divergingEndOffset: Int64 = 0
 
-    /// The offset this entry answers, so that a late answer is recognised.
+    /// The offset that was requested, so that a stale response can be detected.
     package var fetchOffset: Int64 = 0
 
     package var size: Int32 = 0
 
-    /// More was there than fitted: fetch again at once.
+    /// True if the size limit was reached, so that the follower should fetch again immediately.
     package var hasMore_p: Bool = false
 
-    /// The question that this entry answers.
-    package var question: UInt64 = 0
+    /// The id of the fetch that this entry responds to.
+    package var fetchID: UInt64 = 0
 
-    /// With OFFSET_OUT_OF_RANGE: compaction has purged tombstones or transaction markers that the follower never received,
-    /// so it copies the log again from `log_start_offset`. No committed record is lost.
+    /// With OFFSET_OUT_OF_RANGE: compaction has purged tombstones or transaction markers that the follower never
+    /// received, so it must copy the log again from `log_start_offset`. No committed record is lost.
     package var isPurged: Bool = false
 
     package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -301,7 +301,7 @@ nonisolated extension WireReplicaFetchRequest: SwiftProtobuf.Message, SwiftProto
 
 nonisolated extension WireReplicaFetchRequest.PartitionPosition: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = WireReplicaFetchRequest.protoMessageName + ".PartitionPosition"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}partition\0\u{3}leader_epoch\0\u{3}fetch_offset\0\u{3}last_fetched_epoch\0\u{3}durable_offset\0\u{3}log_start_offset\0\u{3}high_watermark\0\u{1}question\0\u{3}is_leaving\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}partition\0\u{3}leader_epoch\0\u{3}fetch_offset\0\u{3}last_fetched_epoch\0\u{3}durable_offset\0\u{3}log_start_offset\0\u{3}high_watermark\0\u{3}fetch_id\0\u{3}is_removed\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -317,8 +317,8 @@ nonisolated extension WireReplicaFetchRequest.PartitionPosition: SwiftProtobuf.M
       case 6: try { try decoder.decodeSingularInt64Field(value: &self.durableOffset) }()
       case 7: try { try decoder.decodeSingularInt64Field(value: &self.logStartOffset) }()
       case 8: try { try decoder.decodeSingularInt64Field(value: &self.highWatermark) }()
-      case 9: try { try decoder.decodeSingularUInt64Field(value: &self.question) }()
-      case 10: try { try decoder.decodeSingularBoolField(value: &self.isLeaving) }()
+      case 9: try { try decoder.decodeSingularUInt64Field(value: &self.fetchID) }()
+      case 10: try { try decoder.decodeSingularBoolField(value: &self.isRemoved) }()
       default: break
       }
     }
@@ -349,11 +349,11 @@ nonisolated extension WireReplicaFetchRequest.PartitionPosition: SwiftProtobuf.M
     if self.highWatermark != 0 {
       try visitor.visitSingularInt64Field(value: self.highWatermark, fieldNumber: 8)
     }
-    if self.question != 0 {
-      try visitor.visitSingularUInt64Field(value: self.question, fieldNumber: 9)
+    if self.fetchID != 0 {
+      try visitor.visitSingularUInt64Field(value: self.fetchID, fieldNumber: 9)
     }
-    if self.isLeaving != false {
-      try visitor.visitSingularBoolField(value: self.isLeaving, fieldNumber: 10)
+    if self.isRemoved != false {
+      try visitor.visitSingularBoolField(value: self.isRemoved, fieldNumber: 10)
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -367,8 +367,8 @@ nonisolated extension WireReplicaFetchRequest.PartitionPosition: SwiftProtobuf.M
     if lhs.durableOffset != rhs.durableOffset {return false}
     if lhs.logStartOffset != rhs.logStartOffset {return false}
     if lhs.highWatermark != rhs.highWatermark {return false}
-    if lhs.question != rhs.question {return false}
-    if lhs.isLeaving != rhs.isLeaving {return false}
+    if lhs.fetchID != rhs.fetchID {return false}
+    if lhs.isRemoved != rhs.isRemoved {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -411,7 +411,7 @@ nonisolated extension WireReplicaFetchResponse: SwiftProtobuf.Message, SwiftProt
 
 nonisolated extension WireReplicaFetchResponse.PartitionData: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = WireReplicaFetchResponse.protoMessageName + ".PartitionData"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}partition\0\u{1}error\0\u{3}leader_epoch\0\u{3}high_watermark\0\u{3}log_start_offset\0\u{3}diverging_epoch\0\u{3}diverging_end_offset\0\u{3}fetch_offset\0\u{1}size\0\u{3}has_more\0\u{1}question\0\u{3}is_purged\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}partition\0\u{1}error\0\u{3}leader_epoch\0\u{3}high_watermark\0\u{3}log_start_offset\0\u{3}diverging_epoch\0\u{3}diverging_end_offset\0\u{3}fetch_offset\0\u{1}size\0\u{3}has_more\0\u{3}fetch_id\0\u{3}is_purged\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -430,7 +430,7 @@ nonisolated extension WireReplicaFetchResponse.PartitionData: SwiftProtobuf.Mess
       case 9: try { try decoder.decodeSingularInt64Field(value: &self.fetchOffset) }()
       case 10: try { try decoder.decodeSingularInt32Field(value: &self.size) }()
       case 11: try { try decoder.decodeSingularBoolField(value: &self.hasMore_p) }()
-      case 12: try { try decoder.decodeSingularUInt64Field(value: &self.question) }()
+      case 12: try { try decoder.decodeSingularUInt64Field(value: &self.fetchID) }()
       case 13: try { try decoder.decodeSingularBoolField(value: &self.isPurged) }()
       default: break
       }
@@ -475,8 +475,8 @@ nonisolated extension WireReplicaFetchResponse.PartitionData: SwiftProtobuf.Mess
     if self.hasMore_p != false {
       try visitor.visitSingularBoolField(value: self.hasMore_p, fieldNumber: 11)
     }
-    if self.question != 0 {
-      try visitor.visitSingularUInt64Field(value: self.question, fieldNumber: 12)
+    if self.fetchID != 0 {
+      try visitor.visitSingularUInt64Field(value: self.fetchID, fieldNumber: 12)
     }
     if self.isPurged != false {
       try visitor.visitSingularBoolField(value: self.isPurged, fieldNumber: 13)
@@ -496,7 +496,7 @@ nonisolated extension WireReplicaFetchResponse.PartitionData: SwiftProtobuf.Mess
     if lhs.fetchOffset != rhs.fetchOffset {return false}
     if lhs.size != rhs.size {return false}
     if lhs.hasMore_p != rhs.hasMore_p {return false}
-    if lhs.question != rhs.question {return false}
+    if lhs.fetchID != rhs.fetchID {return false}
     if lhs.isPurged != rhs.isPurged {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true

@@ -25,19 +25,19 @@ fileprivate nonisolated struct _GeneratedWithProtocGenSwiftVersion: SwiftProtobu
   typealias Version = _2
 }
 
-/// What is known of a group as a whole; its key names the group.
+/// Group-level state. The record key is the group.
 package nonisolated struct WireGroupValue: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Rises whenever the members, their subscriptions or the partitions change. A classic group's generation.
+  /// Incremented when members, subscriptions or partitions change. For a classic group, this is the generation.
   package var epoch: Int32 = 0
 
-  /// The epoch that the members' `target` belongs to.
+  /// The group epoch for which the members' `target` was computed.
   package var assignmentEpoch: Int32 = 0
 
-  /// Set while the members share out the partitions themselves, as Kafka's classic protocol has it.
+  /// Set while the group uses Kafka's classic protocol, with client-side assignment.
   package var classic: WireClassicGroup {
     get {_classic ?? WireClassicGroup()}
     set {_classic = newValue}
@@ -47,10 +47,10 @@ package nonisolated struct WireGroupValue: Sendable {
   /// Clears the value of `classic`. Subsequent reads from it will return its default value.
   package mutating func clearClassic() {self._classic = nil}
 
-  /// When the last member left, in milliseconds since 1970; 0 while there are members.
+  /// When the last member left, in milliseconds since the Unix epoch; 0 while there are members.
   package var emptySince: Int64 = 0
 
-  /// The topics that the last members shared out, while there are none: what has come since is new to the group.
+  /// While the group is empty: the topics of its last assignment, used to detect partitions created since.
   package var knownTopics: [WireKnownTopic] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -81,7 +81,7 @@ package nonisolated struct WireClassicGroup: Sendable {
 
   package var protocolType: String = String()
 
-  /// The assignor that all members know.
+  /// The assignor that all members support.
   package var `protocol`: String = String()
 
   package var leaderID: String = String()
@@ -91,7 +91,7 @@ package nonisolated struct WireClassicGroup: Sendable {
   package init() {}
 }
 
-/// What is known of a member; its key names the group and the member.
+/// Member state. The record key is the group and the member id.
 package nonisolated struct WireGroupMemberValue: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -142,9 +142,9 @@ package nonisolated struct WireGroupMemberValue: @unchecked Sendable {
     set {_uniqueStorage()._assignor = newValue}
   }
 
-  package var ownAssignors: [String] {
-    get {_storage._ownAssignors}
-    set {_uniqueStorage()._ownAssignors = newValue}
+  package var clientAssignors: [String] {
+    get {_storage._clientAssignors}
+    set {_uniqueStorage()._clientAssignors = newValue}
   }
 
   package var memberEpoch: Int32 {
@@ -152,31 +152,31 @@ package nonisolated struct WireGroupMemberValue: @unchecked Sendable {
     set {_uniqueStorage()._memberEpoch = newValue}
   }
 
-  /// The newest epoch that the member has named itself: it may not have heard of the later ones.
+  /// The latest epoch that the member has sent. It may not have received later epochs.
   package var previousMemberEpoch: Int32 {
     get {_storage._previousMemberEpoch}
     set {_uniqueStorage()._previousMemberEpoch = newValue}
   }
 
-  /// What the member may read.
+  /// The partitions that the member may consume.
   package var assigned: [WireStoredPartitions] {
     get {_storage._assigned}
     set {_uniqueStorage()._assigned = newValue}
   }
 
-  /// What it was asked to give up and may still be at.
+  /// The revoked partitions that the member has not yet released.
   package var revoking: [WireStoredPartitions] {
     get {_storage._revoking}
     set {_uniqueStorage()._revoking = newValue}
   }
 
-  /// What it will have in the end.
+  /// The target assignment.
   package var target: [WireStoredPartitions] {
     get {_storage._target}
     set {_uniqueStorage()._target = newValue}
   }
 
-  /// Set when it speaks Kafka's classic protocol.
+  /// Set if the member uses Kafka's classic protocol.
   package var classic: WireClassicMember {
     get {_storage._classic ?? WireClassicMember()}
     set {_uniqueStorage()._classic = newValue}
@@ -186,10 +186,10 @@ package nonisolated struct WireGroupMemberValue: @unchecked Sendable {
   /// Clears the value of `classic`. Subsequent reads from it will return its default value.
   package mutating func clearClassic() {_uniqueStorage()._classic = nil}
 
-  /// It has gone, and its partitions wait for the next process with its instance id.
-  package var isAway: Bool {
-    get {_storage._isAway}
-    set {_uniqueStorage()._isAway = newValue}
+  /// True if this static member has left, and its partitions are reserved for the next process with its instance id.
+  package var isTemporarilyAbsent: Bool {
+    get {_storage._isTemporarilyAbsent}
+    set {_uniqueStorage()._isTemporarilyAbsent = newValue}
   }
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -218,10 +218,10 @@ package nonisolated struct WireClassicMember: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// The assignors that it knows, the preferred ones first, each with its subscription.
+  /// The supported assignors in order of preference, each with its subscription.
   package var protocols: [WireClassicProtocol] = []
 
-  /// What the leader assigned.
+  /// The assignment from the group leader.
   package var assignment: Data = Data()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -243,14 +243,13 @@ package nonisolated struct WireClassicProtocol: Sendable {
   package init() {}
 }
 
-/// Offsets that count when a transaction commits; its key names the group and the producer id.
+/// Offsets that take effect when a transaction commits. The record key is the group and the producer id.
 package nonisolated struct WirePendingOffsetsValue: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Of the transaction.
-  package var number: Int64 = 0
+  package var transactionNumber: Int64 = 0
 
   package var offsets: [WirePendingOffset] = []
 
@@ -418,7 +417,7 @@ nonisolated extension WireClassicGroup: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireGroupMemberValue: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".GroupMemberValue"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}instance_id\0\u{3}client_id\0\u{1}host\0\u{1}rack\0\u{3}session_timeout_ms\0\u{3}rebalance_timeout_ms\0\u{1}topics\0\u{3}topic_pattern\0\u{1}assignor\0\u{3}own_assignors\0\u{3}member_epoch\0\u{3}previous_member_epoch\0\u{1}assigned\0\u{1}revoking\0\u{1}target\0\u{1}classic\0\u{3}is_away\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}instance_id\0\u{3}client_id\0\u{1}host\0\u{1}rack\0\u{3}session_timeout_ms\0\u{3}rebalance_timeout_ms\0\u{1}topics\0\u{3}topic_pattern\0\u{1}assignor\0\u{3}client_assignors\0\u{3}member_epoch\0\u{3}previous_member_epoch\0\u{1}assigned\0\u{1}revoking\0\u{1}target\0\u{1}classic\0\u{3}is_temporarily_absent\0")
 
   fileprivate class _StorageClass {
     var _instanceID: String = String()
@@ -430,14 +429,14 @@ nonisolated extension WireGroupMemberValue: SwiftProtobuf.Message, SwiftProtobuf
     var _topics: [String] = []
     var _topicPattern: String = String()
     var _assignor: String = String()
-    var _ownAssignors: [String] = []
+    var _clientAssignors: [String] = []
     var _memberEpoch: Int32 = 0
     var _previousMemberEpoch: Int32 = 0
     var _assigned: [WireStoredPartitions] = []
     var _revoking: [WireStoredPartitions] = []
     var _target: [WireStoredPartitions] = []
     var _classic: WireClassicMember? = nil
-    var _isAway: Bool = false
+    var _isTemporarilyAbsent: Bool = false
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -457,14 +456,14 @@ nonisolated extension WireGroupMemberValue: SwiftProtobuf.Message, SwiftProtobuf
       _topics = source._topics
       _topicPattern = source._topicPattern
       _assignor = source._assignor
-      _ownAssignors = source._ownAssignors
+      _clientAssignors = source._clientAssignors
       _memberEpoch = source._memberEpoch
       _previousMemberEpoch = source._previousMemberEpoch
       _assigned = source._assigned
       _revoking = source._revoking
       _target = source._target
       _classic = source._classic
-      _isAway = source._isAway
+      _isTemporarilyAbsent = source._isTemporarilyAbsent
     }
   }
 
@@ -492,14 +491,14 @@ nonisolated extension WireGroupMemberValue: SwiftProtobuf.Message, SwiftProtobuf
         case 7: try { try decoder.decodeRepeatedStringField(value: &_storage._topics) }()
         case 8: try { try decoder.decodeSingularStringField(value: &_storage._topicPattern) }()
         case 9: try { try decoder.decodeSingularStringField(value: &_storage._assignor) }()
-        case 10: try { try decoder.decodeRepeatedStringField(value: &_storage._ownAssignors) }()
+        case 10: try { try decoder.decodeRepeatedStringField(value: &_storage._clientAssignors) }()
         case 11: try { try decoder.decodeSingularInt32Field(value: &_storage._memberEpoch) }()
         case 12: try { try decoder.decodeSingularInt32Field(value: &_storage._previousMemberEpoch) }()
         case 13: try { try decoder.decodeRepeatedMessageField(value: &_storage._assigned) }()
         case 14: try { try decoder.decodeRepeatedMessageField(value: &_storage._revoking) }()
         case 15: try { try decoder.decodeRepeatedMessageField(value: &_storage._target) }()
         case 16: try { try decoder.decodeSingularMessageField(value: &_storage._classic) }()
-        case 17: try { try decoder.decodeSingularBoolField(value: &_storage._isAway) }()
+        case 17: try { try decoder.decodeSingularBoolField(value: &_storage._isTemporarilyAbsent) }()
         default: break
         }
       }
@@ -539,8 +538,8 @@ nonisolated extension WireGroupMemberValue: SwiftProtobuf.Message, SwiftProtobuf
       if !_storage._assignor.isEmpty {
         try visitor.visitSingularStringField(value: _storage._assignor, fieldNumber: 9)
       }
-      if !_storage._ownAssignors.isEmpty {
-        try visitor.visitRepeatedStringField(value: _storage._ownAssignors, fieldNumber: 10)
+      if !_storage._clientAssignors.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._clientAssignors, fieldNumber: 10)
       }
       if _storage._memberEpoch != 0 {
         try visitor.visitSingularInt32Field(value: _storage._memberEpoch, fieldNumber: 11)
@@ -560,8 +559,8 @@ nonisolated extension WireGroupMemberValue: SwiftProtobuf.Message, SwiftProtobuf
       try { if let v = _storage._classic {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 16)
       } }()
-      if _storage._isAway != false {
-        try visitor.visitSingularBoolField(value: _storage._isAway, fieldNumber: 17)
+      if _storage._isTemporarilyAbsent != false {
+        try visitor.visitSingularBoolField(value: _storage._isTemporarilyAbsent, fieldNumber: 17)
       }
     }
     try unknownFields.traverse(visitor: &visitor)
@@ -581,14 +580,14 @@ nonisolated extension WireGroupMemberValue: SwiftProtobuf.Message, SwiftProtobuf
         if _storage._topics != rhs_storage._topics {return false}
         if _storage._topicPattern != rhs_storage._topicPattern {return false}
         if _storage._assignor != rhs_storage._assignor {return false}
-        if _storage._ownAssignors != rhs_storage._ownAssignors {return false}
+        if _storage._clientAssignors != rhs_storage._clientAssignors {return false}
         if _storage._memberEpoch != rhs_storage._memberEpoch {return false}
         if _storage._previousMemberEpoch != rhs_storage._previousMemberEpoch {return false}
         if _storage._assigned != rhs_storage._assigned {return false}
         if _storage._revoking != rhs_storage._revoking {return false}
         if _storage._target != rhs_storage._target {return false}
         if _storage._classic != rhs_storage._classic {return false}
-        if _storage._isAway != rhs_storage._isAway {return false}
+        if _storage._isTemporarilyAbsent != rhs_storage._isTemporarilyAbsent {return false}
         return true
       }
       if !storagesAreEqual {return false}
@@ -705,7 +704,7 @@ nonisolated extension WireClassicProtocol: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension WirePendingOffsetsValue: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".PendingOffsetsValue"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0\u{1}offsets\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}transaction_number\0\u{1}offsets\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -713,7 +712,7 @@ nonisolated extension WirePendingOffsetsValue: SwiftProtobuf.Message, SwiftProto
       // allocates stack space for every case branch when no optimizations are
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
-      case 1: try { try decoder.decodeSingularInt64Field(value: &self.number) }()
+      case 1: try { try decoder.decodeSingularInt64Field(value: &self.transactionNumber) }()
       case 2: try { try decoder.decodeRepeatedMessageField(value: &self.offsets) }()
       default: break
       }
@@ -721,8 +720,8 @@ nonisolated extension WirePendingOffsetsValue: SwiftProtobuf.Message, SwiftProto
   }
 
   package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    if self.number != 0 {
-      try visitor.visitSingularInt64Field(value: self.number, fieldNumber: 1)
+    if self.transactionNumber != 0 {
+      try visitor.visitSingularInt64Field(value: self.transactionNumber, fieldNumber: 1)
     }
     if !self.offsets.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.offsets, fieldNumber: 2)
@@ -731,7 +730,7 @@ nonisolated extension WirePendingOffsetsValue: SwiftProtobuf.Message, SwiftProto
   }
 
   package static func ==(lhs: WirePendingOffsetsValue, rhs: WirePendingOffsetsValue) -> Bool {
-    if lhs.number != rhs.number {return false}
+    if lhs.transactionNumber != rhs.transactionNumber {return false}
     if lhs.offsets != rhs.offsets {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true

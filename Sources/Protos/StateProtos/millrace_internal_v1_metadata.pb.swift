@@ -14,6 +14,7 @@ package import FoundationEssentials
 package import Foundation
 #endif
 package import SwiftProtobuf
+
 package import AccessProtos
 
 // If the compiler emits an error on this type, it is because this file
@@ -26,7 +27,7 @@ fileprivate nonisolated struct _GeneratedWithProtocGenSwiftVersion: SwiftProtobu
   typealias Version = _2
 }
 
-/// One record of the metadata log. A decision's records form one record batch: all or none apply.
+/// A record of the metadata log. The records of one controller decision form one batch, which is applied atomically.
 package nonisolated struct WireMetadataRecord: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -130,10 +131,10 @@ package nonisolated struct WireMetadataRecord: Sendable {
     set {kind = .deletedTopics(newValue)}
   }
 
-  package var access: WireAccessChange {
+  package var access: AccessProtos.WireAccessChange {
     get {
       if case .access(let v)? = kind {return v}
-      return WireAccessChange()
+      return AccessProtos.WireAccessChange()
     }
     set {kind = .access(newValue)}
   }
@@ -153,46 +154,46 @@ package nonisolated struct WireMetadataRecord: Sendable {
     case noOp(WireMetadataRecord.NoOp)
     case producerIds(WireMetadataRecord.ProducerIds)
     case deletedTopics(WireMetadataRecord.DeletedTopics)
-    case access(WireAccessChange)
+    case access(AccessProtos.WireAccessChange)
 
   }
 
-  /// For people: nothing depends on it.
+  /// Informational only.
   package nonisolated enum ElectionReason: SwiftProtobuf.Enum, Swift.CaseIterable {
     package typealias RawValue = Int
     case unspecified // = 0
 
-    /// The leader's broker was silent for too long, or its process had ended.
+    /// The leader's session expired, or its process exited.
     case brokerFenced // = 1
 
-    /// The leader's broker stopped in order.
+    /// The leader's broker shut down gracefully.
     case brokerStopped // = 2
 
-    /// Another process took the leader's place before the end of the old one was noticed.
+    /// The leader's broker restarted before its failure was detected.
     case brokerRestarted // = 3
 
-    /// The broker of a replica that may lead serves again.
+    /// The broker of an eligible replica is serving again.
     case brokerReturned // = 4
 
-    /// The leader's broker can't use its log any more.
+    /// The leader's log went offline.
     case replicaOffline // = 5
 
-    /// A replica that may lead can be used again.
+    /// An eligible replica is back online.
     case replicaOnline // = 6
 
-    /// The preferred replica is in sync, and leads again.
+    /// The preferred replica is in sync again.
     case preferred // = 7
 
-    /// An operator asked for it.
+    /// An operator requested the election.
     case requested // = 8
 
-    /// The partition has got other replicas.
+    /// The partition was reassigned.
     case reassigned // = 9
 
-    /// No replica was left that certainly had all committed records, and one leads that may lack some.
+    /// No replica with all committed records was available, and one that may lack some was elected.
     case unclean // = 10
 
-    /// The metadata had lost who led.
+    /// The leader was restored after a loss of metadata.
     case restored // = 11
 
     /// The other brokers could not reach the leader.
@@ -283,7 +284,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
 
     package var incarnationID: Data = Data()
 
-    /// The record's own offset; kept in it for snapshots.
+    /// The offset of this record, stored explicitly so that it survives in snapshots.
     package var brokerEpoch: Int64 = 0
 
     package var host: String = String()
@@ -298,7 +299,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
 
     package var inControlledShutdown: Bool = false
 
-    /// The levels of `metadata.version` that its release supports; 0 where it did not say.
+    /// The range of `metadata.version` levels that the broker supports; 0 if not reported.
     package var minFeatureLevel: Int32 = 0
 
     package var maxFeatureLevel: Int32 = 0
@@ -379,7 +380,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
     /// The id of the request that created it, by which its repetition is known.
     package var requestID: Data = Data()
 
-    /// From level 7 on: the principal that its partitions count against; empty for ANONYMOUS.
+    /// Since level 7: the principal that the topic's partitions are charged to; empty for ANONYMOUS.
     package var owner: String = String()
 
     package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -436,10 +437,10 @@ package nonisolated struct WireMetadataRecord: Sendable {
     /// The controller has begun the reassignment by itself, to even out the load.
     package var isBalancing: Bool = false
 
-    /// Those of `eligible_leader_replicas` whose brokers have started without proof of a clean stop.
-    package var unprovenReplicas: [Int32] = []
+    /// The members of the ELR whose brokers restarted without proof of a clean shutdown.
+    package var uncleanShutdownReplicas: [Int32] = []
 
-    /// From level 7 on: an operator has chosen the replicas, and the controller does not change them by itself.
+    /// Since level 7: true if an operator chose the replicas, so that the controller does not reassign them.
     package var isPinned: Bool = false
 
     package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -447,7 +448,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
     package init() {}
   }
 
-  /// A log on this broker may be deleted, if it knows of no leader epoch from this one on.
+  /// The log on this broker may be deleted if all of its leader epochs are older than `leader_epoch`.
   package nonisolated struct FormerReplica: Sendable {
     // SwiftProtobuf.Message conformance is added in an extension below. See the
     // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -455,7 +456,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
 
     package var brokerID: Int32 = 0
 
-    /// The one that began when the replica was taken away.
+    /// The leader epoch that started when the replica was removed.
     package var leaderEpoch: Int32 = 0
 
     package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -463,7 +464,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
     package init() {}
   }
 
-  /// Absent fields stay as they are. The partition epoch rises by one.
+  /// Absent fields are unchanged. The partition epoch is incremented.
   package nonisolated struct PartitionChange: Sendable {
     // SwiftProtobuf.Message conformance is added in an extension below. See the
     // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -500,7 +501,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
     /// Clears the value of `eligibleLeaderReplicas`. Subsequent reads from it will return its default value.
     package mutating func clearEligibleLeaderReplicas() {self._eligibleLeaderReplicas = nil}
 
-    /// -1 for none. A leader that is set raises the leader epoch by one, even if it is the same.
+    /// -1 for none. Setting the leader increments the leader epoch, even if the leader is unchanged.
     package var leader: Int32 {
       get {_leader ?? 0}
       set {_leader = newValue}
@@ -551,20 +552,20 @@ package nonisolated struct WireMetadataRecord: Sendable {
     /// Why there is another leader, or none.
     package var electionReason: WireMetadataRecord.ElectionReason = .unspecified
 
-    /// Counts where `target_replicas` is set: the same as in `Partition`.
+    /// See `Partition.is_balancing`. Meaningful only if `target_replicas` is set.
     package var isBalancing: Bool = false
 
-    /// One more of `Partition.unproven_replicas`. It is one until it leaves the eligible replicas.
-    package var unprovenReplica: Int32 {
-      get {_unprovenReplica ?? 0}
-      set {_unprovenReplica = newValue}
+    /// Adds a replica to `Partition.unclean_shutdown_replicas`, where it stays until it leaves the ELR.
+    package var uncleanShutdownReplica: Int32 {
+      get {_uncleanShutdownReplica ?? 0}
+      set {_uncleanShutdownReplica = newValue}
     }
-    /// Returns true if `unprovenReplica` has been explicitly set.
-    package var hasUnprovenReplica: Bool {self._unprovenReplica != nil}
-    /// Clears the value of `unprovenReplica`. Subsequent reads from it will return its default value.
-    package mutating func clearUnprovenReplica() {self._unprovenReplica = nil}
+    /// Returns true if `uncleanShutdownReplica` has been explicitly set.
+    package var hasUncleanShutdownReplica: Bool {self._uncleanShutdownReplica != nil}
+    /// Clears the value of `uncleanShutdownReplica`. Subsequent reads from it will return its default value.
+    package mutating func clearUncleanShutdownReplica() {self._uncleanShutdownReplica = nil}
 
-    /// From level 7 on.
+    /// Since level 7.
     package var isPinned: Bool {
       get {_isPinned ?? false}
       set {_isPinned = newValue}
@@ -586,7 +587,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
     fileprivate var _leaderEpoch: Int32? = nil
     fileprivate var _targetReplicas: WireMetadataRecord.BrokerList? = nil
     fileprivate var _addingReplicas: WireMetadataRecord.BrokerList? = nil
-    fileprivate var _unprovenReplica: Int32? = nil
+    fileprivate var _uncleanShutdownReplica: Int32? = nil
     fileprivate var _isPinned: Bool? = nil
   }
 
@@ -609,7 +610,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
 
     package var resourceKind: WireMetadataRecord.Config.Kind = .unspecified
 
-    /// Topic name, broker id, or empty for the default of all brokers.
+    /// The topic name, the broker id, or empty for the cluster-wide default.
     package var resourceName: String = String()
 
     package var name: String = String()
@@ -679,7 +680,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
     package init() {}
   }
 
-  /// A broker got the block that ends here.
+  /// The allocation of a block of producer ids to a broker.
   package nonisolated struct ProducerIds: Sendable {
     // SwiftProtobuf.Message conformance is added in an extension below. See the
     // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -689,7 +690,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
 
     package var brokerEpoch: Int64 = 0
 
-    /// The first id that nobody has yet.
+    /// The exclusive end of the block.
     package var nextProducerID: Int64 = 0
 
     package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -704,7 +705,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
     // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
     // methods supported on all messages.
 
-    /// How many topics had been deleted before the first of these.
+    /// The number of topics that were deleted before the first one in this list.
     package var first: Int64 = 0
 
     package var topicIds: [Data] = []
@@ -888,7 +889,7 @@ nonisolated extension WireMetadataRecord: SwiftProtobuf.Message, SwiftProtobuf._
         }
       }()
       case 13: try {
-        var v: WireAccessChange?
+        var v: AccessProtos.WireAccessChange?
         var hadOneofValue = false
         if let current = self.kind {
           hadOneofValue = true
@@ -1270,7 +1271,7 @@ nonisolated extension WireMetadataRecord.RemoveTopic: SwiftProtobuf.Message, Swi
 
 nonisolated extension WireMetadataRecord.Partition: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = WireMetadataRecord.protoMessageName + ".Partition"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}partition\0\u{1}replicas\0\u{1}isr\0\u{3}eligible_leader_replicas\0\u{1}leader\0\u{3}leader_epoch\0\u{3}partition_epoch\0\u{3}offline_replicas\0\u{3}target_replicas\0\u{3}adding_replicas\0\u{3}former_replicas\0\u{3}is_balancing\0\u{3}unproven_replicas\0\u{3}is_pinned\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}partition\0\u{1}replicas\0\u{1}isr\0\u{3}eligible_leader_replicas\0\u{1}leader\0\u{3}leader_epoch\0\u{3}partition_epoch\0\u{3}offline_replicas\0\u{3}target_replicas\0\u{3}adding_replicas\0\u{3}former_replicas\0\u{3}is_balancing\0\u{3}unclean_shutdown_replicas\0\u{3}is_pinned\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1291,7 +1292,7 @@ nonisolated extension WireMetadataRecord.Partition: SwiftProtobuf.Message, Swift
       case 11: try { try decoder.decodeRepeatedInt32Field(value: &self.addingReplicas) }()
       case 12: try { try decoder.decodeRepeatedMessageField(value: &self.formerReplicas) }()
       case 13: try { try decoder.decodeSingularBoolField(value: &self.isBalancing) }()
-      case 14: try { try decoder.decodeRepeatedInt32Field(value: &self.unprovenReplicas) }()
+      case 14: try { try decoder.decodeRepeatedInt32Field(value: &self.uncleanShutdownReplicas) }()
       case 15: try { try decoder.decodeSingularBoolField(value: &self.isPinned) }()
       default: break
       }
@@ -1338,8 +1339,8 @@ nonisolated extension WireMetadataRecord.Partition: SwiftProtobuf.Message, Swift
     if self.isBalancing != false {
       try visitor.visitSingularBoolField(value: self.isBalancing, fieldNumber: 13)
     }
-    if !self.unprovenReplicas.isEmpty {
-      try visitor.visitPackedInt32Field(value: self.unprovenReplicas, fieldNumber: 14)
+    if !self.uncleanShutdownReplicas.isEmpty {
+      try visitor.visitPackedInt32Field(value: self.uncleanShutdownReplicas, fieldNumber: 14)
     }
     if self.isPinned != false {
       try visitor.visitSingularBoolField(value: self.isPinned, fieldNumber: 15)
@@ -1361,7 +1362,7 @@ nonisolated extension WireMetadataRecord.Partition: SwiftProtobuf.Message, Swift
     if lhs.addingReplicas != rhs.addingReplicas {return false}
     if lhs.formerReplicas != rhs.formerReplicas {return false}
     if lhs.isBalancing != rhs.isBalancing {return false}
-    if lhs.unprovenReplicas != rhs.unprovenReplicas {return false}
+    if lhs.uncleanShutdownReplicas != rhs.uncleanShutdownReplicas {return false}
     if lhs.isPinned != rhs.isPinned {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
@@ -1405,7 +1406,7 @@ nonisolated extension WireMetadataRecord.FormerReplica: SwiftProtobuf.Message, S
 
 nonisolated extension WireMetadataRecord.PartitionChange: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = WireMetadataRecord.protoMessageName + ".PartitionChange"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}partition\0\u{1}replicas\0\u{1}isr\0\u{3}eligible_leader_replicas\0\u{1}leader\0\u{3}offline_replicas\0\u{3}leader_epoch\0\u{3}target_replicas\0\u{3}adding_replicas\0\u{3}election_reason\0\u{3}is_balancing\0\u{3}unproven_replica\0\u{3}is_pinned\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}partition\0\u{1}replicas\0\u{1}isr\0\u{3}eligible_leader_replicas\0\u{1}leader\0\u{3}offline_replicas\0\u{3}leader_epoch\0\u{3}target_replicas\0\u{3}adding_replicas\0\u{3}election_reason\0\u{3}is_balancing\0\u{3}unclean_shutdown_replica\0\u{3}is_pinned\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1425,7 +1426,7 @@ nonisolated extension WireMetadataRecord.PartitionChange: SwiftProtobuf.Message,
       case 10: try { try decoder.decodeSingularMessageField(value: &self._addingReplicas) }()
       case 11: try { try decoder.decodeSingularEnumField(value: &self.electionReason) }()
       case 12: try { try decoder.decodeSingularBoolField(value: &self.isBalancing) }()
-      case 13: try { try decoder.decodeSingularInt32Field(value: &self._unprovenReplica) }()
+      case 13: try { try decoder.decodeSingularInt32Field(value: &self._uncleanShutdownReplica) }()
       case 14: try { try decoder.decodeSingularBoolField(value: &self._isPinned) }()
       default: break
       }
@@ -1473,7 +1474,7 @@ nonisolated extension WireMetadataRecord.PartitionChange: SwiftProtobuf.Message,
     if self.isBalancing != false {
       try visitor.visitSingularBoolField(value: self.isBalancing, fieldNumber: 12)
     }
-    try { if let v = self._unprovenReplica {
+    try { if let v = self._uncleanShutdownReplica {
       try visitor.visitSingularInt32Field(value: v, fieldNumber: 13)
     } }()
     try { if let v = self._isPinned {
@@ -1495,7 +1496,7 @@ nonisolated extension WireMetadataRecord.PartitionChange: SwiftProtobuf.Message,
     if lhs._addingReplicas != rhs._addingReplicas {return false}
     if lhs.electionReason != rhs.electionReason {return false}
     if lhs.isBalancing != rhs.isBalancing {return false}
-    if lhs._unprovenReplica != rhs._unprovenReplica {return false}
+    if lhs._uncleanShutdownReplica != rhs._uncleanShutdownReplica {return false}
     if lhs._isPinned != rhs._isPinned {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true

@@ -20,7 +20,7 @@ fileprivate nonisolated struct _GeneratedWithProtocGenSwiftVersion: SwiftProtobu
   typealias Version = _2
 }
 
-/// Its key names the group.
+/// The record key is the group.
 package nonisolated struct WireQueueSettingsValue: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -52,44 +52,44 @@ package nonisolated struct WireQueueSettingsValue: Sendable {
   fileprivate var _startsAtEnd: Bool? = nil
 }
 
-/// Its key names the partition and the group.
+/// The record key is the partition and the group.
 package nonisolated struct WireQueuePartitionValue: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Below this offset everything is done that is neither in `unfinished` nor in a page.
+  /// Records below this offset are finished, unless they are listed in `unfinished` or in a page.
   package var nextOffset: Int64 = 0
 
-  /// Empty from metadata level 7 on, where pages have them.
-  package var unfinished: [WireUnfinishedRun] = []
+  /// Empty since metadata level 7, which stores unfinished records in pages.
+  package var unfinished: [WireUnfinishedRange] = []
 
-  package var givenUp: Int64 = 0
+  package var discarded: Int64 = 0
 
-  package var missed: Int64 = 0
+  package var expired: Int64 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 }
 
-/// The unfinished records among 32 consecutive offsets; from metadata level 7 on.
+/// The unfinished records among 32 consecutive offsets. Since metadata level 7.
 ///
-/// Its key names the partition, a slot and the group. Slots are reused, so that keys do not accumulate in the topic.
+/// The record key is the partition, a slot and the group. Slots are reused, so that keys do not accumulate in the topic.
 package nonisolated struct WireQueuePageValue: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  package var unfinished: [WireUnfinishedRun] = []
+  package var unfinished: [WireUnfinishedRange] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 }
 
-/// Records that follow each other and are in the same state.
-package nonisolated struct WireUnfinishedRun: Sendable {
+/// Consecutive records in the same state.
+package nonisolated struct WireUnfinishedRange: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
@@ -100,32 +100,33 @@ package nonisolated struct WireUnfinishedRun: Sendable {
 
   package var deliveries: Int32 = 0
 
-  /// Not before this time, in milliseconds since 1970: after a release, and in pages also by `deliver-after`.
+  /// The earliest delivery time, in milliseconds since the Unix epoch. Set by a release, and in pages by
+  /// `deliver-after`.
   package var dueAt: Int64 = 0
 
-  /// Who holds them, and since when.
+  /// The worker that holds the lock, and when it was acquired.
   package var worker: String = String()
 
-  package var heldSince: Int64 = 0
+  package var acquiredAt: Int64 = 0
 
-  /// They are given up, and have yet to be written to the dead-letter topic.
-  package var deadBecause: String {
-    get {_deadBecause ?? String()}
-    set {_deadBecause = newValue}
+  /// Set if the records are discarded but not yet written to the dead-letter topic.
+  package var deadLetterReason: String {
+    get {_deadLetterReason ?? String()}
+    set {_deadLetterReason = newValue}
   }
-  /// Returns true if `deadBecause` has been explicitly set.
-  package var hasDeadBecause: Bool {self._deadBecause != nil}
-  /// Clears the value of `deadBecause`. Subsequent reads from it will return its default value.
-  package mutating func clearDeadBecause() {self._deadBecause = nil}
+  /// Returns true if `deadLetterReason` has been explicitly set.
+  package var hasDeadLetterReason: Bool {self._deadLetterReason != nil}
+  /// Clears the value of `deadLetterReason`. Subsequent reads from it will return its default value.
+  package mutating func clearDeadLetterReason() {self._deadLetterReason = nil}
 
-  /// In the pages of a group that is ordered by key: 0 if the key is not known, 1 for no key, else its FNV-1a hash.
+  /// In pages of a group with key ordering: 0 if the key is unknown, 1 for a null key, otherwise its FNV-1a hash.
   package var keyHash: Int64 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 
-  fileprivate var _deadBecause: String? = nil
+  fileprivate var _deadLetterReason: String? = nil
 }
 
 // MARK: - Code below here is support for the SwiftProtobuf runtime.
@@ -193,7 +194,7 @@ nonisolated extension WireQueueSettingsValue: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension WireQueuePartitionValue: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".QueuePartitionValue"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}next_offset\0\u{1}unfinished\0\u{3}given_up\0\u{1}missed\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}next_offset\0\u{1}unfinished\0\u{1}discarded\0\u{1}expired\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -203,8 +204,8 @@ nonisolated extension WireQueuePartitionValue: SwiftProtobuf.Message, SwiftProto
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularInt64Field(value: &self.nextOffset) }()
       case 2: try { try decoder.decodeRepeatedMessageField(value: &self.unfinished) }()
-      case 3: try { try decoder.decodeSingularInt64Field(value: &self.givenUp) }()
-      case 4: try { try decoder.decodeSingularInt64Field(value: &self.missed) }()
+      case 3: try { try decoder.decodeSingularInt64Field(value: &self.discarded) }()
+      case 4: try { try decoder.decodeSingularInt64Field(value: &self.expired) }()
       default: break
       }
     }
@@ -217,11 +218,11 @@ nonisolated extension WireQueuePartitionValue: SwiftProtobuf.Message, SwiftProto
     if !self.unfinished.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.unfinished, fieldNumber: 2)
     }
-    if self.givenUp != 0 {
-      try visitor.visitSingularInt64Field(value: self.givenUp, fieldNumber: 3)
+    if self.discarded != 0 {
+      try visitor.visitSingularInt64Field(value: self.discarded, fieldNumber: 3)
     }
-    if self.missed != 0 {
-      try visitor.visitSingularInt64Field(value: self.missed, fieldNumber: 4)
+    if self.expired != 0 {
+      try visitor.visitSingularInt64Field(value: self.expired, fieldNumber: 4)
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -229,8 +230,8 @@ nonisolated extension WireQueuePartitionValue: SwiftProtobuf.Message, SwiftProto
   package static func ==(lhs: WireQueuePartitionValue, rhs: WireQueuePartitionValue) -> Bool {
     if lhs.nextOffset != rhs.nextOffset {return false}
     if lhs.unfinished != rhs.unfinished {return false}
-    if lhs.givenUp != rhs.givenUp {return false}
-    if lhs.missed != rhs.missed {return false}
+    if lhs.discarded != rhs.discarded {return false}
+    if lhs.expired != rhs.expired {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -266,9 +267,9 @@ nonisolated extension WireQueuePageValue: SwiftProtobuf.Message, SwiftProtobuf._
   }
 }
 
-nonisolated extension WireUnfinishedRun: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
-  package static let protoMessageName: String = _protobuf_package + ".UnfinishedRun"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}offset\0\u{1}count\0\u{1}deliveries\0\u{3}due_at\0\u{1}worker\0\u{3}held_since\0\u{3}dead_because\0\u{3}key_hash\0")
+nonisolated extension WireUnfinishedRange: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".UnfinishedRange"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}offset\0\u{1}count\0\u{1}deliveries\0\u{3}due_at\0\u{1}worker\0\u{3}acquired_at\0\u{3}dead_letter_reason\0\u{3}key_hash\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -281,8 +282,8 @@ nonisolated extension WireUnfinishedRun: SwiftProtobuf.Message, SwiftProtobuf._M
       case 3: try { try decoder.decodeSingularInt32Field(value: &self.deliveries) }()
       case 4: try { try decoder.decodeSingularInt64Field(value: &self.dueAt) }()
       case 5: try { try decoder.decodeSingularStringField(value: &self.worker) }()
-      case 6: try { try decoder.decodeSingularInt64Field(value: &self.heldSince) }()
-      case 7: try { try decoder.decodeSingularStringField(value: &self._deadBecause) }()
+      case 6: try { try decoder.decodeSingularInt64Field(value: &self.acquiredAt) }()
+      case 7: try { try decoder.decodeSingularStringField(value: &self._deadLetterReason) }()
       case 8: try { try decoder.decodeSingularSFixed64Field(value: &self.keyHash) }()
       default: break
       }
@@ -309,10 +310,10 @@ nonisolated extension WireUnfinishedRun: SwiftProtobuf.Message, SwiftProtobuf._M
     if !self.worker.isEmpty {
       try visitor.visitSingularStringField(value: self.worker, fieldNumber: 5)
     }
-    if self.heldSince != 0 {
-      try visitor.visitSingularInt64Field(value: self.heldSince, fieldNumber: 6)
+    if self.acquiredAt != 0 {
+      try visitor.visitSingularInt64Field(value: self.acquiredAt, fieldNumber: 6)
     }
-    try { if let v = self._deadBecause {
+    try { if let v = self._deadLetterReason {
       try visitor.visitSingularStringField(value: v, fieldNumber: 7)
     } }()
     if self.keyHash != 0 {
@@ -321,14 +322,14 @@ nonisolated extension WireUnfinishedRun: SwiftProtobuf.Message, SwiftProtobuf._M
     try unknownFields.traverse(visitor: &visitor)
   }
 
-  package static func ==(lhs: WireUnfinishedRun, rhs: WireUnfinishedRun) -> Bool {
+  package static func ==(lhs: WireUnfinishedRange, rhs: WireUnfinishedRange) -> Bool {
     if lhs.offset != rhs.offset {return false}
     if lhs.count != rhs.count {return false}
     if lhs.deliveries != rhs.deliveries {return false}
     if lhs.dueAt != rhs.dueAt {return false}
     if lhs.worker != rhs.worker {return false}
-    if lhs.heldSince != rhs.heldSince {return false}
-    if lhs._deadBecause != rhs._deadBecause {return false}
+    if lhs.acquiredAt != rhs.acquiredAt {return false}
+    if lhs._deadLetterReason != rhs._deadLetterReason {return false}
     if lhs.keyHash != rhs.keyHash {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true

@@ -25,7 +25,7 @@ fileprivate nonisolated struct _GeneratedWithProtocGenSwiftVersion: SwiftProtobu
   typealias Version = _2
 }
 
-/// A partition, or without `topic_id` a group.
+/// A partition, or a consumer group if `topic_id` is empty.
 package nonisolated struct WireParticipant: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -81,8 +81,8 @@ package nonisolated struct WireEnlistRequest: Sendable {
   /// Clears the value of `participant`. Subsequent reads from it will return its default value.
   package mutating func clearParticipant() {self._participant = nil}
 
-  /// Otherwise the producer has to have added the participant itself, as in Kafka's first form of transactions.
-  package var adds: Bool = false
+  /// If false, only verifies that the producer has added the participant, as in Kafka before KIP-890.
+  package var addIfMissing: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -97,8 +97,8 @@ package nonisolated struct WireEnlistResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Counts the transactions of the transactional id.
-  package var number: Int64 = 0
+  /// A counter of the transactions of this transactional id.
+  package var transactionNumber: Int64 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -128,11 +128,11 @@ package nonisolated struct WireWriteMarkerRequest: Sendable {
   /// Clears the value of `decision`. Subsequent reads from it will return its default value.
   package mutating func clearDecision() {self._decision = nil}
 
-  package var number: Int64 = 0
+  package var transactionNumber: Int64 = 0
 
   package var coordinatorEpoch: Int32 = 0
 
-  /// A partition takes the marker in this leader epoch only.
+  /// A partition accepts the marker only in this leader epoch.
   package var leaderEpoch: Int32 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -158,9 +158,9 @@ package nonisolated struct WireStoredDecision: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  package var commits: Bool = false
+  package var isCommit: Bool = false
 
-  /// The id and the epoch that the markers have.
+  /// The producer id and epoch to write in the markers.
   package var producer: WireStoredProducer {
     get {_producer ?? WireStoredProducer()}
     set {_producer = newValue}
@@ -179,7 +179,7 @@ package nonisolated struct WireStoredDecision: Sendable {
   fileprivate var _producer: WireStoredProducer? = nil
 }
 
-/// A value of __transaction_state; its key names the transactional id.
+/// A record value in __transaction_state. The record key is the transactional id.
 package nonisolated struct WireTransactionValue: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -199,12 +199,12 @@ package nonisolated struct WireTransactionValue: @unchecked Sendable {
     set {_uniqueStorage()._timeoutMs = newValue}
   }
 
-  package var number: Int64 {
-    get {_storage._number}
-    set {_uniqueStorage()._number = newValue}
+  package var transactionNumber: Int64 {
+    get {_storage._transactionNumber}
+    set {_uniqueStorage()._transactionNumber = newValue}
   }
 
-  /// Milliseconds since 1970.
+  /// Milliseconds since the Unix epoch.
   package var startedAt: Int64 {
     get {_storage._startedAt}
     set {_uniqueStorage()._startedAt = newValue}
@@ -215,7 +215,7 @@ package nonisolated struct WireTransactionValue: @unchecked Sendable {
     set {_uniqueStorage()._changedAt = newValue}
   }
 
-  /// 0: none since the producer came; 1: open; 2: decided; 3: all markers are written.
+  /// 0: no transaction since initialization; 1: ongoing; 2: decided; 3: all markers written.
   package var phase: Int32 {
     get {_storage._phase}
     set {_uniqueStorage()._phase = newValue}
@@ -240,7 +240,8 @@ package nonisolated struct WireTransactionValue: @unchecked Sendable {
     set {_uniqueStorage()._groups = newValue}
   }
 
-  /// What the same producer was before, and why it is not any more. 1: committed; 2: aborted; 3: aborted for it; 4: unused.
+  /// The producer's previous id and epoch, and how that epoch ended. 1: committed; 2: aborted by the producer; 3:
+  /// aborted by the coordinator; 4: unused.
   package var previous: WireStoredProducer {
     get {_storage._previous ?? WireStoredProducer()}
     set {_uniqueStorage()._previous = newValue}
@@ -250,15 +251,15 @@ package nonisolated struct WireTransactionValue: @unchecked Sendable {
   /// Clears the value of `previous`. Subsequent reads from it will return its default value.
   package mutating func clearPrevious() {_uniqueStorage()._previous = nil}
 
-  package var previousEnd: Int32 {
-    get {_storage._previousEnd}
-    set {_uniqueStorage()._previousEnd = newValue}
+  package var previousOutcome: Int32 {
+    get {_storage._previousOutcome}
+    set {_uniqueStorage()._previousOutcome = newValue}
   }
 
-  /// The producer has started over since.
-  package var isRenewed: Bool {
-    get {_storage._isRenewed}
-    set {_uniqueStorage()._isRenewed = newValue}
+  /// True if the producer has reinitialized since then.
+  package var isReinitialized: Bool {
+    get {_storage._isReinitialized}
+    set {_uniqueStorage()._isReinitialized = newValue}
   }
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -363,7 +364,7 @@ nonisolated extension WireStoredProducer: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension WireEnlistRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".EnlistRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}transactional_id\0\u{1}producer\0\u{1}participant\0\u{1}adds\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}transactional_id\0\u{1}producer\0\u{1}participant\0\u{3}add_if_missing\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -374,7 +375,7 @@ nonisolated extension WireEnlistRequest: SwiftProtobuf.Message, SwiftProtobuf._M
       case 1: try { try decoder.decodeSingularStringField(value: &self.transactionalID) }()
       case 2: try { try decoder.decodeSingularMessageField(value: &self._producer) }()
       case 3: try { try decoder.decodeSingularMessageField(value: &self._participant) }()
-      case 4: try { try decoder.decodeSingularBoolField(value: &self.adds) }()
+      case 4: try { try decoder.decodeSingularBoolField(value: &self.addIfMissing) }()
       default: break
       }
     }
@@ -394,8 +395,8 @@ nonisolated extension WireEnlistRequest: SwiftProtobuf.Message, SwiftProtobuf._M
     try { if let v = self._participant {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 3)
     } }()
-    if self.adds != false {
-      try visitor.visitSingularBoolField(value: self.adds, fieldNumber: 4)
+    if self.addIfMissing != false {
+      try visitor.visitSingularBoolField(value: self.addIfMissing, fieldNumber: 4)
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -404,7 +405,7 @@ nonisolated extension WireEnlistRequest: SwiftProtobuf.Message, SwiftProtobuf._M
     if lhs.transactionalID != rhs.transactionalID {return false}
     if lhs._producer != rhs._producer {return false}
     if lhs._participant != rhs._participant {return false}
-    if lhs.adds != rhs.adds {return false}
+    if lhs.addIfMissing != rhs.addIfMissing {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -412,7 +413,7 @@ nonisolated extension WireEnlistRequest: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension WireEnlistResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".EnlistResponse"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}transaction_number\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -420,21 +421,21 @@ nonisolated extension WireEnlistResponse: SwiftProtobuf.Message, SwiftProtobuf._
       // allocates stack space for every case branch when no optimizations are
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
-      case 1: try { try decoder.decodeSingularInt64Field(value: &self.number) }()
+      case 1: try { try decoder.decodeSingularInt64Field(value: &self.transactionNumber) }()
       default: break
       }
     }
   }
 
   package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    if self.number != 0 {
-      try visitor.visitSingularInt64Field(value: self.number, fieldNumber: 1)
+    if self.transactionNumber != 0 {
+      try visitor.visitSingularInt64Field(value: self.transactionNumber, fieldNumber: 1)
     }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireEnlistResponse, rhs: WireEnlistResponse) -> Bool {
-    if lhs.number != rhs.number {return false}
+    if lhs.transactionNumber != rhs.transactionNumber {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -442,7 +443,7 @@ nonisolated extension WireEnlistResponse: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension WireWriteMarkerRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".WriteMarkerRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}participant\0\u{1}decision\0\u{1}number\0\u{3}coordinator_epoch\0\u{3}leader_epoch\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}participant\0\u{1}decision\0\u{3}transaction_number\0\u{3}coordinator_epoch\0\u{3}leader_epoch\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -452,7 +453,7 @@ nonisolated extension WireWriteMarkerRequest: SwiftProtobuf.Message, SwiftProtob
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularMessageField(value: &self._participant) }()
       case 2: try { try decoder.decodeSingularMessageField(value: &self._decision) }()
-      case 3: try { try decoder.decodeSingularInt64Field(value: &self.number) }()
+      case 3: try { try decoder.decodeSingularInt64Field(value: &self.transactionNumber) }()
       case 4: try { try decoder.decodeSingularInt32Field(value: &self.coordinatorEpoch) }()
       case 5: try { try decoder.decodeSingularInt32Field(value: &self.leaderEpoch) }()
       default: break
@@ -471,8 +472,8 @@ nonisolated extension WireWriteMarkerRequest: SwiftProtobuf.Message, SwiftProtob
     try { if let v = self._decision {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
     } }()
-    if self.number != 0 {
-      try visitor.visitSingularInt64Field(value: self.number, fieldNumber: 3)
+    if self.transactionNumber != 0 {
+      try visitor.visitSingularInt64Field(value: self.transactionNumber, fieldNumber: 3)
     }
     if self.coordinatorEpoch != 0 {
       try visitor.visitSingularInt32Field(value: self.coordinatorEpoch, fieldNumber: 4)
@@ -486,7 +487,7 @@ nonisolated extension WireWriteMarkerRequest: SwiftProtobuf.Message, SwiftProtob
   package static func ==(lhs: WireWriteMarkerRequest, rhs: WireWriteMarkerRequest) -> Bool {
     if lhs._participant != rhs._participant {return false}
     if lhs._decision != rhs._decision {return false}
-    if lhs.number != rhs.number {return false}
+    if lhs.transactionNumber != rhs.transactionNumber {return false}
     if lhs.coordinatorEpoch != rhs.coordinatorEpoch {return false}
     if lhs.leaderEpoch != rhs.leaderEpoch {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
@@ -515,7 +516,7 @@ nonisolated extension WireWriteMarkerResponse: SwiftProtobuf.Message, SwiftProto
 
 nonisolated extension WireStoredDecision: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".StoredDecision"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}commits\0\u{1}producer\0\u{3}keeps_epoch\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}is_commit\0\u{1}producer\0\u{3}keeps_epoch\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -523,7 +524,7 @@ nonisolated extension WireStoredDecision: SwiftProtobuf.Message, SwiftProtobuf._
       // allocates stack space for every case branch when no optimizations are
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
-      case 1: try { try decoder.decodeSingularBoolField(value: &self.commits) }()
+      case 1: try { try decoder.decodeSingularBoolField(value: &self.isCommit) }()
       case 2: try { try decoder.decodeSingularMessageField(value: &self._producer) }()
       case 3: try { try decoder.decodeSingularBoolField(value: &self.keepsEpoch) }()
       default: break
@@ -536,8 +537,8 @@ nonisolated extension WireStoredDecision: SwiftProtobuf.Message, SwiftProtobuf._
     // allocates stack space for every if/case branch local when no optimizations
     // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
     // https://github.com/apple/swift-protobuf/issues/1182
-    if self.commits != false {
-      try visitor.visitSingularBoolField(value: self.commits, fieldNumber: 1)
+    if self.isCommit != false {
+      try visitor.visitSingularBoolField(value: self.isCommit, fieldNumber: 1)
     }
     try { if let v = self._producer {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
@@ -549,7 +550,7 @@ nonisolated extension WireStoredDecision: SwiftProtobuf.Message, SwiftProtobuf._
   }
 
   package static func ==(lhs: WireStoredDecision, rhs: WireStoredDecision) -> Bool {
-    if lhs.commits != rhs.commits {return false}
+    if lhs.isCommit != rhs.isCommit {return false}
     if lhs._producer != rhs._producer {return false}
     if lhs.keepsEpoch != rhs.keepsEpoch {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
@@ -559,12 +560,12 @@ nonisolated extension WireStoredDecision: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension WireTransactionValue: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".TransactionValue"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}producer\0\u{3}timeout_ms\0\u{1}number\0\u{3}started_at\0\u{3}changed_at\0\u{1}phase\0\u{1}decision\0\u{1}topics\0\u{1}groups\0\u{1}previous\0\u{3}previous_end\0\u{3}is_renewed\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}producer\0\u{3}timeout_ms\0\u{3}transaction_number\0\u{3}started_at\0\u{3}changed_at\0\u{1}phase\0\u{1}decision\0\u{1}topics\0\u{1}groups\0\u{1}previous\0\u{3}previous_outcome\0\u{3}is_reinitialized\0")
 
   fileprivate class _StorageClass {
     var _producer: WireStoredProducer? = nil
     var _timeoutMs: Int32 = 0
-    var _number: Int64 = 0
+    var _transactionNumber: Int64 = 0
     var _startedAt: Int64 = 0
     var _changedAt: Int64 = 0
     var _phase: Int32 = 0
@@ -572,8 +573,8 @@ nonisolated extension WireTransactionValue: SwiftProtobuf.Message, SwiftProtobuf
     var _topics: [WireTransactionTopic] = []
     var _groups: [String] = []
     var _previous: WireStoredProducer? = nil
-    var _previousEnd: Int32 = 0
-    var _isRenewed: Bool = false
+    var _previousOutcome: Int32 = 0
+    var _isReinitialized: Bool = false
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -586,7 +587,7 @@ nonisolated extension WireTransactionValue: SwiftProtobuf.Message, SwiftProtobuf
     init(copying source: _StorageClass) {
       _producer = source._producer
       _timeoutMs = source._timeoutMs
-      _number = source._number
+      _transactionNumber = source._transactionNumber
       _startedAt = source._startedAt
       _changedAt = source._changedAt
       _phase = source._phase
@@ -594,8 +595,8 @@ nonisolated extension WireTransactionValue: SwiftProtobuf.Message, SwiftProtobuf
       _topics = source._topics
       _groups = source._groups
       _previous = source._previous
-      _previousEnd = source._previousEnd
-      _isRenewed = source._isRenewed
+      _previousOutcome = source._previousOutcome
+      _isReinitialized = source._isReinitialized
     }
   }
 
@@ -616,7 +617,7 @@ nonisolated extension WireTransactionValue: SwiftProtobuf.Message, SwiftProtobuf
         switch fieldNumber {
         case 1: try { try decoder.decodeSingularMessageField(value: &_storage._producer) }()
         case 2: try { try decoder.decodeSingularInt32Field(value: &_storage._timeoutMs) }()
-        case 3: try { try decoder.decodeSingularInt64Field(value: &_storage._number) }()
+        case 3: try { try decoder.decodeSingularInt64Field(value: &_storage._transactionNumber) }()
         case 4: try { try decoder.decodeSingularInt64Field(value: &_storage._startedAt) }()
         case 5: try { try decoder.decodeSingularInt64Field(value: &_storage._changedAt) }()
         case 6: try { try decoder.decodeSingularInt32Field(value: &_storage._phase) }()
@@ -624,8 +625,8 @@ nonisolated extension WireTransactionValue: SwiftProtobuf.Message, SwiftProtobuf
         case 8: try { try decoder.decodeRepeatedMessageField(value: &_storage._topics) }()
         case 9: try { try decoder.decodeRepeatedStringField(value: &_storage._groups) }()
         case 10: try { try decoder.decodeSingularMessageField(value: &_storage._previous) }()
-        case 11: try { try decoder.decodeSingularInt32Field(value: &_storage._previousEnd) }()
-        case 12: try { try decoder.decodeSingularBoolField(value: &_storage._isRenewed) }()
+        case 11: try { try decoder.decodeSingularInt32Field(value: &_storage._previousOutcome) }()
+        case 12: try { try decoder.decodeSingularBoolField(value: &_storage._isReinitialized) }()
         default: break
         }
       }
@@ -644,8 +645,8 @@ nonisolated extension WireTransactionValue: SwiftProtobuf.Message, SwiftProtobuf
       if _storage._timeoutMs != 0 {
         try visitor.visitSingularInt32Field(value: _storage._timeoutMs, fieldNumber: 2)
       }
-      if _storage._number != 0 {
-        try visitor.visitSingularInt64Field(value: _storage._number, fieldNumber: 3)
+      if _storage._transactionNumber != 0 {
+        try visitor.visitSingularInt64Field(value: _storage._transactionNumber, fieldNumber: 3)
       }
       if _storage._startedAt != 0 {
         try visitor.visitSingularInt64Field(value: _storage._startedAt, fieldNumber: 4)
@@ -668,11 +669,11 @@ nonisolated extension WireTransactionValue: SwiftProtobuf.Message, SwiftProtobuf
       try { if let v = _storage._previous {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 10)
       } }()
-      if _storage._previousEnd != 0 {
-        try visitor.visitSingularInt32Field(value: _storage._previousEnd, fieldNumber: 11)
+      if _storage._previousOutcome != 0 {
+        try visitor.visitSingularInt32Field(value: _storage._previousOutcome, fieldNumber: 11)
       }
-      if _storage._isRenewed != false {
-        try visitor.visitSingularBoolField(value: _storage._isRenewed, fieldNumber: 12)
+      if _storage._isReinitialized != false {
+        try visitor.visitSingularBoolField(value: _storage._isReinitialized, fieldNumber: 12)
       }
     }
     try unknownFields.traverse(visitor: &visitor)
@@ -685,7 +686,7 @@ nonisolated extension WireTransactionValue: SwiftProtobuf.Message, SwiftProtobuf
         let rhs_storage = _args.1
         if _storage._producer != rhs_storage._producer {return false}
         if _storage._timeoutMs != rhs_storage._timeoutMs {return false}
-        if _storage._number != rhs_storage._number {return false}
+        if _storage._transactionNumber != rhs_storage._transactionNumber {return false}
         if _storage._startedAt != rhs_storage._startedAt {return false}
         if _storage._changedAt != rhs_storage._changedAt {return false}
         if _storage._phase != rhs_storage._phase {return false}
@@ -693,8 +694,8 @@ nonisolated extension WireTransactionValue: SwiftProtobuf.Message, SwiftProtobuf
         if _storage._topics != rhs_storage._topics {return false}
         if _storage._groups != rhs_storage._groups {return false}
         if _storage._previous != rhs_storage._previous {return false}
-        if _storage._previousEnd != rhs_storage._previousEnd {return false}
-        if _storage._isRenewed != rhs_storage._isRenewed {return false}
+        if _storage._previousOutcome != rhs_storage._previousOutcome {return false}
+        if _storage._isReinitialized != rhs_storage._isReinitialized {return false}
         return true
       }
       if !storagesAreEqual {return false}

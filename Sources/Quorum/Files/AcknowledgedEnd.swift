@@ -17,7 +17,7 @@ final class AcknowledgedEnd: Sendable {
     private struct State {
         /// Incremented by each `restart`, so that a flush that started earlier cannot raise the checkpoint.
         var generation = 0
-        var noted: EpochEnd?
+        var checkpointed: EpochEnd?
     }
 
     private let file: any File
@@ -52,12 +52,13 @@ final class AcknowledgedEnd: Sendable {
     /// Records that the log is durable up to `end`, unless `generation` is stale.
     func raise(to end: EpochEnd, generation: Int) {
         state.withLock { state in
-            guard state.generation == generation, end.endOffset > state.noted?.endOffset ?? 0 else {
+            guard state.generation == generation, end.endOffset > state.checkpointed?.endOffset ?? 0
+            else {
                 return
             }
             // Without the checkpoint a later loss may go undetected, which is no reason to stop now.
             guard (try? write(end)) != nil else { return }
-            state.noted = end
+            state.checkpointed = end
         }
     }
 
@@ -65,10 +66,10 @@ final class AcknowledgedEnd: Sendable {
     func restart(at end: EpochEnd) throws(FileError) {
         try state.withLock { state throws(FileError) in
             state.generation += 1
-            state.noted = nil
+            state.checkpointed = nil
             try write(end)
             try file.syncData()
-            state.noted = end
+            state.checkpointed = end
         }
     }
 

@@ -1,4 +1,3 @@
-import Essentials
 import NIOCore
 import Records
 import Storage
@@ -23,7 +22,7 @@ struct BatchFile: Sendable {
 
     enum Failure: Error {
         case file(FileError)
-        case flaw(RecordError, position: Int)
+        case corrupt(RecordError, position: Int)
     }
 
     /// Returns the next batch; `nil` at the end of the file.
@@ -40,18 +39,18 @@ struct BatchFile: Sendable {
                 throw .incomplete(needed: header.totalSize, available: size - position)
             }
         } catch {
-            throw .flaw(error, position: position)
+            throw .corrupt(error, position: position)
         }
         try fill(header.totalSize)
         guard let bytes = buffer.readSlice(length: header.totalSize) else {
-            throw .flaw(
+            throw .corrupt(
                 .incomplete(needed: header.totalSize, available: buffer.readableBytes),
                 position: position)
         }
         do throws(RecordError) {
             _ = try RecordBatches.headers(of: bytes)
         } catch {
-            throw .flaw(error, position: position)
+            throw .corrupt(error, position: position)
         }
         position += header.totalSize
         return (header, bytes)

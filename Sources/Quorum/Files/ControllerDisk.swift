@@ -1,4 +1,3 @@
-import Essentials
 import Raft
 package import Storage
 
@@ -8,7 +7,7 @@ package enum ControllerDisk {
     ///
     /// Committed metadata may be lost. This is for an operator who knows that the missing records are gone for good.
     /// - Throws: `LogError.inUse` while the controller runs.
-    package static func waive(
+    package static func enableUnsafeRecovery(
         in directory: String, clusterID: String, fileSystem: any FileSystem = .local
     ) throws {
         let path = "\(directory)/\(LogDirectory.lockFile)"
@@ -19,7 +18,7 @@ package enum ControllerDisk {
         let file = QuorumStateFile(directory: directory, fileSystem: fileSystem)
         var state = ElectionState.unknown
         if case .state(let found) = try file.read(clusterID: clusterID) { state = found }
-        if state.past == .unknown { state.past = .waived }
+        if state.integrity == .unknown { state.integrity = .waived }
         try file.write(state, clusterID: clusterID)
         try fileSystem.remove("\(directory)/\(AcknowledgedEnd.fileName)")
         try fileSystem.syncDirectory(directory)

@@ -4,7 +4,7 @@ import Raft
 /// Whether the metadata log and its snapshots together cover all records at startup (R21).
 enum LogCoverage: Hashable {
     /// The newest snapshot, if any, and the log cover everything.
-    case whole
+    case complete
     /// The process stopped after fetching a snapshot and before replacing the log: verify the snapshot, then discard
     /// the log.
     case replaceLog(by: SnapshotID)
@@ -18,7 +18,7 @@ enum LogCoverage: Hashable {
         newest: SnapshotID?, logStart: Offset, logEnd: Offset, epoch: (Offset) -> LeaderEpoch
     ) {
         guard let newest else {
-            self = logStart > 0 ? .incomplete : .whole
+            self = logStart > 0 ? .incomplete : .complete
             return
         }
         // A leftover older snapshot is no reason to delete anything.
@@ -36,6 +36,6 @@ enum LogCoverage: Hashable {
             // epoch.
             isContinued = logEnd == newest.endOffset || epoch(newest.endOffset) >= newest.epoch
         }
-        self = isContinued ? .whole : .replaceLog(by: newest)
+        self = isContinued ? .complete : .replaceLog(by: newest)
     }
 }

@@ -14,7 +14,7 @@ final class MetadataLog {
     private let directory: LogDirectory?
     private let log: Log
     /// The last checkpoint that this process wrote.
-    private var noted: LogCheckpoint?
+    private var lastCheckpoint: LogCheckpoint?
     /// The checkpointed high watermark.
     private(set) var committedOffset: Offset
     /// The epoch of the record before the log's start.
@@ -28,7 +28,7 @@ final class MetadataLog {
     }
 
     /// The state loaded from disk.
-    struct Found {
+    struct Loaded {
         var log: MetadataLog
         var state: LogState
         /// The newest snapshot; the log starts at or before its end.
@@ -45,13 +45,13 @@ final class MetadataLog {
     /// - Parameter directory: a controller's log directory; `nil` for an observer.
     static func open(
         directory: LogDirectory?, path: String, segmentBytes: Int, fileSystem: any FileSystem
-    ) throws(QuorumError) -> Found {
+    ) throws(QuorumError) -> Loaded {
         var config = LogConfig()
         config.segmentBytes = segmentBytes
         config.tracksProducers = false
         let folder = "\(path)/\(Self.folder)"
         do throws(FileError) {
-            try SnapshotFile.removeParts(in: folder, fileSystem)
+            try SnapshotFile.removePartialFiles(in: folder, fileSystem)
         } catch {
             throw .storage(.io(error))
         }
@@ -62,7 +62,7 @@ final class MetadataLog {
             return try open(nil, folder, config, fileSystem)
         } catch {
             // An observer's log is only a copy: delete it if it is corrupt, and refetch it.
-            guard error.isOfMetadataFiles else { throw error }
+            guard error.requiresRefetch else { throw error }
             do throws(FileError) {
                 try fileSystem.removeRecursively(folder)
             } catch {
@@ -75,7 +75,7 @@ final class MetadataLog {
     private static func open(
         _ directory: LogDirectory?, _ folder: String, _ config: LogConfig,
         _ fileSystem: any FileSystem
-    ) throws(QuorumError) -> Found {
+    ) throws(QuorumError) -> Loaded {
         let log: Log
         let ids: [SnapshotID]
         do throws(LogError) {
@@ -86,18 +86,18 @@ final class MetadataLog {
                 (log, report) = try Log.open(
                     at: folder, config: config, fileSystem: fileSystem, afterCleanShutdown: false)
             }
-            if case .damaged(let offset, _) = report.outcome {
+            if case .corrupt(let offset, _) = report.outcome {
                 try? log.close(clean: false)
-                throw LogError.damaged(at: offset)
+                throw LogError.corrupt(at: offset)
             }
             ids = try Self.snapshots(in: folder, fileSystem)
         } catch {
-            if case .damaged(let offset) = error { throw .damagedLog(path: folder, at: offset) }
-            throw error.isDamage ? .damagedLog(path: folder, at: 0) : .storage(error)
+            if case .corrupt(let offset) = error { throw .corruptLog(path: folder, at: offset) }
+            throw error.isCorruption ? .corruptLog(path: folder, at: 0) : .storage(error)
         }
         let opened = MetadataLog(directory: directory, log: log, epochBeforeStart: .none)
         do throws(QuorumError) {
-            return try opened.found(ids, in: folder, fileSystem)
+            return try opened.load(ids, in: folder, fileSystem)
         } catch {
             try? log.close(clean: false)
             throw error
@@ -115,9 +115,9 @@ final class MetadataLog {
     }
 
     /// Reconciles the log with the snapshots.
-    private func found(
+    private func load(
         _ ids: [SnapshotID], in folder: String, _ fileSystem: any FileSystem
-    ) throws(QuorumError) -> Found {
+    ) throws(QuorumError) -> Loaded {
         let path = { (id: SnapshotID) in "\(folder)/\(SnapshotFile.name(of: id))" }
         var records: [[UInt8]] = []
         let newest = ids.last { $0.endOffset > 0 }
@@ -125,7 +125,7 @@ final class MetadataLog {
             newest: newest, logStart: log.logStartOffset, logEnd: log.logEndOffset,
             epoch: { self.log.epoch(at: $0) })
         {
-        case .whole:
+        case .complete:
             // Detect a corrupt snapshot header now, before the snapshot is loaded.
             if let newest { _ = try SnapshotReader(path: path(newest), fileSystem: fileSystem) }
         case .incomplete:
@@ -151,16 +151,16 @@ final class MetadataLog {
             if base.endOffset == 0 {
                 while let record = try reader.next() {
                     guard records.count < Self.maxBootstrapRecords else {
-                        throw .damagedSnapshot(
+                        throw .corruptSnapshot(
                             path: path(base), reason: "too many records for a bootstrap snapshot")
                     }
                     records.append(record)
                 }
             }
         }
-        guard let state else { throw .damagedLog(path: folder, at: log.logEndOffset) }
+        guard let state else { throw .corruptLog(path: folder, at: log.logEndOffset) }
         try readVoters(into: &voters, folder)
-        return Found(
+        return Loaded(
             log: self, state: state, snapshot: newest, voters: voters, bootstrapRecords: records,
             hasSnapshot: !ids.isEmpty)
     }
@@ -192,13 +192,13 @@ final class MetadataLog {
             do throws(LogError) {
                 bytes = try log.read(from: offset, below: log.logEndOffset, maxBytes: 1 << 20)
             } catch {
-                throw error.isDamage ? .damagedLog(path: folder, at: offset) : .storage(error)
+                throw error.isCorruption ? .corruptLog(path: folder, at: offset) : .storage(error)
             }
             let spans: [BatchSpan]
             do throws(QuorumRecordError) {
                 spans = try QuorumBatches.spans(of: bytes)
             } catch {
-                throw .damagedLog(path: folder, at: offset)
+                throw .corruptLog(path: folder, at: offset)
             }
             for span in spans {
                 if let set = span.voters, span.baseOffset >= offset {
@@ -206,7 +206,7 @@ final class MetadataLog {
                 }
             }
             guard let next = spans.last.map({ $0.lastOffset + 1 }), next > offset else {
-                throw .damagedLog(path: folder, at: offset)
+                throw .corruptLog(path: folder, at: offset)
             }
             offset = next
         }
@@ -289,14 +289,14 @@ final class MetadataLog {
     /// Returns the checkpoint for another thread to write; `nil` if it is unchanged.
     func newCheckpoint(highWatermark: Offset) -> (LogDirectory, LogCheckpoint)? {
         guard let directory, let checkpoint = log.checkpoint(highWatermark: highWatermark),
-            checkpoint != noted
+            checkpoint != lastCheckpoint
         else { return nil }
         return (directory, checkpoint)
     }
 
     /// Records that the checkpoint was written.
     func completeCheckpoint(_ checkpoint: LogCheckpoint) {
-        noted = checkpoint
+        lastCheckpoint = checkpoint
         committedOffset = max(committedOffset, checkpoint.highWatermark)
     }
 

@@ -105,7 +105,7 @@ package struct MetadataLogReader {
         } catch {
             switch error {
             case .file(let error): throw unreadable("\(error)")
-            case .flaw(let error, let position):
+            case .corrupt(let error, let position):
                 throw unreadable("from byte \(position) on: \(error)")
             }
         }

@@ -40,7 +40,7 @@ struct ObservedCommit: Hashable, Sendable {
     enum Comparison: Hashable {
         case same
         /// It does not; carries a description of the mismatch.
-        case other(String)
+        case different(String)
         /// The response is inconclusive.
         case unknown
     }
@@ -53,30 +53,31 @@ struct ObservedCommit: Hashable, Sendable {
     /// Compares with a leader's response to a fetch at `firstOffset`.
     ///
     /// - Parameter first: the header of the first batch in the response.
-    func compare(with answer: FetchResponse, first: RecordBatchHeader?) -> Comparison {
+    func compare(with response: FetchResponse, first: RecordBatchHeader?) -> Comparison {
         let committed = "records up to offset \(endOffset) in epoch \(epoch) were committed"
-        switch answer.outcome {
+        switch response.outcome {
         case .records:
             // The leader has already matched the preceding offset and epoch.
             guard let batch else { return .same }
             guard let first else {
-                return .other("their log ends at offset \(batch.baseOffset), but \(committed)")
+                return .different("their log ends at offset \(batch.baseOffset), but \(committed)")
             }
             let isSame =
                 first.baseOffset == batch.baseOffset && first.nextOffset == endOffset
                 && first.leaderEpoch == epoch && first.crc == batch.checksum
             return isSame
                 ? .same
-                : .other(
+                : .different(
                     "they have different records at offset \(batch.baseOffset), where \(committed)")
         case .diverging(let end):
-            return .other(
+            return .different(
                 "their log diverges from this broker's at offset \(end.endOffset), but \(committed)"
             )
         case .snapshot(let id):
             // The leader has removed the batch, so accept a snapshot that covers it.
             return id.endOffset >= endOffset && id.epoch >= epoch
-                ? .same : .other("their snapshot ends at offset \(id.endOffset), but \(committed)")
+                ? .same
+                : .different("their snapshot ends at offset \(id.endOffset), but \(committed)")
         case .notLeader, .fencedEpoch, .unknownEpoch, .offsetOutOfRange, .unavailable:
             return .unknown
         }

@@ -1,4 +1,3 @@
-import Essentials
 package import Storage
 
 /// Offline operations on a broker's copy of the metadata log and its commit checkpoint.
@@ -15,7 +14,7 @@ package enum ObserverCopy {
     ///   - timestamp: the current time in milliseconds since 1970, used in the new names.
     /// - Returns: the new paths.
     /// - Throws: `LogError.inUse` while the broker runs.
-    package static func setAside(
+    package static func quarantine(
         in directory: String, logDirectories: [String], timestamp: Int64,
         fileSystem: any FileSystem = .local
     ) throws(LogError) -> [String] {
@@ -31,10 +30,10 @@ package enum ObserverCopy {
             for name in [LogDirectory.metadataFolder, ObservedCommit.fileName] {
                 let path = "\(directory)/\(name)"
                 guard try fileSystem.contents(of: directory).contains(name) else { continue }
-                let aside = "\(path).\(timestamp)\(suffix)"
-                try fileSystem.rename(path, to: aside)
+                let newPath = "\(path).\(timestamp)\(suffix)"
+                try fileSystem.rename(path, to: newPath)
                 try fileSystem.syncDirectory(directory)
-                moved.append(aside)
+                moved.append(newPath)
             }
             return moved
         } catch {

@@ -2,7 +2,6 @@ import Essentials
 import NIOCore
 import Raft
 import Records
-import Storage
 
 /// Builds and parses the record batches of the metadata log.
 enum QuorumBatches {

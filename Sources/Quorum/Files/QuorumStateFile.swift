@@ -29,62 +29,62 @@ struct QuorumStateFile: Sendable {
         var past: String?
     }
 
-    enum Found {
+    enum ReadResult {
         case missing
         /// The file is unreadable or corrupt.
-        case damaged(reason: String)
+        case corrupt(reason: String)
         case state(ElectionState)
     }
 
     /// Reads the last persisted state.
     ///
     /// - Throws: if the file is valid but has an unknown version or another cluster's id.
-    func read(clusterID: String) throws(QuorumError) -> Found {
+    func read(clusterID: String) throws(QuorumError) -> ReadResult {
         let bytes: [UInt8]?
         do throws(FileError) {
             guard let size = try fileSystem.size(of: path) else { return .missing }
             // An oversized file counts as corrupt, not as missing.
             bytes = size <= Self.maxSize ? try fileSystem.readFile(path) : nil
         } catch {
-            return .damaged(reason: "\(error)")
+            return .corrupt(reason: "\(error)")
         }
-        guard let bytes else { return .damaged(reason: "the file is too large") }
+        guard let bytes else { return .corrupt(reason: "the file is too large") }
         guard Self.hasValidChecksum(bytes) else {
-            return .damaged(reason: "checksum mismatch")
+            return .corrupt(reason: "checksum mismatch")
         }
         guard let content = try? JSONDecoder().decode(Content.self, from: Data(bytes)) else {
-            return .damaged(reason: "malformed JSON")
+            return .corrupt(reason: "malformed JSON")
         }
         guard content.dataVersion == 1 else {
-            throw .damagedState(path: path, reason: "unknown version \(content.dataVersion)")
+            throw .corruptState(path: path, reason: "unknown version \(content.dataVersion)")
         }
         guard content.clusterId == clusterID else {
-            throw .damagedState(
+            throw .corruptState(
                 path: path, reason: "it belongs to cluster \(content.clusterId)")
         }
         guard content.leaderEpoch >= 0, LeaderEpoch(content.leaderEpoch) <= ElectionState.maxEpoch
-        else { return .damaged(reason: "epoch \(content.leaderEpoch)") }
+        else { return .corrupt(reason: "epoch \(content.leaderEpoch)") }
         var votedFor: ReplicaKey?
         if let id = content.votedId {
             votedFor = ReplicaKey(id: NodeID(id))
             if let directory = content.votedDirectoryId {
                 guard let directory = DirectoryID(directory) else {
-                    return .damaged(reason: "directory id \(directory)")
+                    return .corrupt(reason: "directory id \(directory)")
                 }
                 votedFor?.directory = directory
             }
         }
-        guard let past = content.past.map({ VoterPast(rawValue: $0) }) ?? .known else {
-            return .damaged(reason: "unknown value of \"past\": \(content.past ?? "")")
+        guard let past = content.past.map({ VoterIntegrity(rawValue: $0) }) ?? .known else {
+            return .corrupt(reason: "unknown value of \"past\": \(content.past ?? "")")
         }
         return .state(
             ElectionState(
                 epoch: LeaderEpoch(content.leaderEpoch), votedFor: votedFor,
-                leader: content.leaderId < 0 ? nil : NodeID(content.leaderId), past: past))
+                leader: content.leaderId < 0 ? nil : NodeID(content.leaderId), integrity: past))
     }
 
     /// Renames a corrupt file, keeping it for inspection.
-    func setAside() throws(FileError) {
+    func quarantine() throws(FileError) {
         try fileSystem.rename(path, to: path + ".damaged")
         try fileSystem.syncDirectory(directory)
     }
@@ -112,7 +112,7 @@ struct QuorumStateFile: Sendable {
             clusterId: clusterID, leaderEpoch: state.epoch.rawValue,
             leaderId: state.leader?.rawValue ?? -1, votedId: state.votedFor?.id.rawValue,
             votedDirectoryId: state.votedFor?.directory?.description,
-            past: state.past == .known ? nil : state.past.rawValue)
+            past: state.integrity == .known ? nil : state.integrity.rawValue)
         let encoder = JSONEncoder()
         encoder.outputFormatting = .sortedKeys
         let bytes: [UInt8]

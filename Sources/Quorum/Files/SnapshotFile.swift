@@ -41,7 +41,7 @@ package enum SnapshotFile {
     }
 
     /// Deletes the partial snapshots that the previous process left.
-    static func removeParts(
+    static func removePartialFiles(
         in folder: String, _ fileSystem: any FileSystem
     ) throws(FileError) {
         guard try fileSystem.isDirectory(folder) else { return }

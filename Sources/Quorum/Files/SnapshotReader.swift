@@ -27,7 +27,7 @@ package struct SnapshotReader: Sendable {
     ) throws(QuorumError) {
         let name = path.split(separator: "/").last ?? ""
         guard let id = SnapshotFile.id(named: name) else {
-            throw .damagedSnapshot(
+            throw .corruptSnapshot(
                 path: path,
                 reason: "snapshots are named by 20 digits, a dash, 10 digits and "
                     + SnapshotFile.suffix)
@@ -45,7 +45,7 @@ package struct SnapshotReader: Sendable {
             throw .storage(.io(error))
         }
         guard let first = try control(), case .snapshotHeader(let timestamp)? = first.first else {
-            throw damaged("it does not begin with a snapshot header")
+            throw corruptionError("it does not begin with a snapshot header")
         }
         lastContainedTimestamp = timestamp
         var rest = first.dropFirst()
@@ -56,7 +56,7 @@ package struct SnapshotReader: Sendable {
                 case .snapshotFooter: isFinished = true
                 case .other: break
                 case .snapshotHeader, .leaderChange:
-                    throw damaged("a \(record.typeName) record is out of place")
+                    throw corruptionError("a \(record.typeName) record is out of place")
                 }
             }
             if isFinished || records != nil { break }
@@ -75,7 +75,8 @@ package struct SnapshotReader: Sendable {
             records = nil
             guard let control = try control() else { continue }
             guard control == [.snapshotFooter] else {
-                throw damaged("a \(control.first?.typeName ?? "control") record is out of place")
+                throw corruptionError(
+                    "a \(control.first?.typeName ?? "control") record is out of place")
             }
             isFinished = true
             try checkEnd()
@@ -92,17 +93,17 @@ package struct SnapshotReader: Sendable {
         do throws(RecordError) {
             return try records?.next()
         } catch {
-            throw damaged("\(error)")
+            throw corruptionError("\(error)")
         }
     }
 
     /// Reads the next batch and returns its control records; `nil` for a data batch, which `records` then reads.
     private mutating func control() throws(QuorumError) -> [ControlRecord]? {
         guard let (header, bytes) = try nextBatch() else {
-            throw damaged("it ends at byte \(file.position) without a footer")
+            throw corruptionError("it ends at byte \(file.position) without a footer")
         }
         guard header.baseOffset == nextOffset else {
-            throw damaged("a batch begins at \(header.baseOffset) instead of \(nextOffset)")
+            throw corruptionError("a batch begins at \(header.baseOffset) instead of \(nextOffset)")
         }
         nextOffset = header.nextOffset
         guard header.isControl else {
@@ -112,7 +113,7 @@ package struct SnapshotReader: Sendable {
         do throws(QuorumRecordError) {
             return try ControlRecord.all(in: bytes)
         } catch {
-            throw damaged(error.reason)
+            throw corruptionError(error.reason)
         }
     }
 
@@ -122,18 +123,19 @@ package struct SnapshotReader: Sendable {
         } catch {
             switch error {
             case .file(let error): throw .storage(.io(error))
-            case .flaw(let error, let position): throw damaged("at byte \(position): \(error)")
+            case .corrupt(let error, let position):
+                throw corruptionError("at byte \(position): \(error)")
             }
         }
     }
 
     private mutating func checkEnd() throws(QuorumError) {
         guard file.position == file.size else {
-            throw damaged("bytes follow its footer")
+            throw corruptionError("bytes follow its footer")
         }
     }
 
-    private func damaged(_ reason: String) -> QuorumError {
-        .damagedSnapshot(path: path, reason: reason)
+    private func corruptionError(_ reason: String) -> QuorumError {
+        .corruptSnapshot(path: path, reason: reason)
     }
 }

@@ -16,7 +16,7 @@ struct DeliveryQueue {
     private enum State {
         case idle
         /// The listener is being called, and may reentrantly add to the queue.
-        case telling
+        case delivering
         /// A snapshot is loading; later deliveries wait.
         case loading(SnapshotID)
     }
@@ -33,13 +33,13 @@ struct DeliveryQueue {
     /// Returns whether the caller should drain the queue; `false` if it is already draining or loading.
     mutating func begin() -> Bool {
         guard case .idle = state else { return false }
-        state = .telling
+        state = .delivering
         return true
     }
 
     /// Returns the next delivery; `nil` if the queue is empty or a snapshot is loading.
     mutating func next() -> Delivery? {
-        guard case .telling = state else { return nil }
+        guard case .delivering = state else { return nil }
         guard !waiting.isEmpty else {
             state = .idle
             return nil

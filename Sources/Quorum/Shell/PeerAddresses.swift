@@ -13,7 +13,7 @@ struct PeerAddresses {
     /// The pseudo id of the first bootstrap server; the others count down from it.
     private static let firstBootstrapID: Int32 = -2
     /// The number of failures at a voter's address before the bootstrap servers are tried.
-    private static let patience = 3
+    private static let maxDirectAttempts = 3
 
     private let local: NodeID
     private let listener: Endpoint?
@@ -21,7 +21,7 @@ struct PeerAddresses {
     /// The addresses that leaders have reported; they override the voter set.
     private var learned: [NodeID: Endpoint] = [:]
     /// The number of consecutive failed vote requests, per voter.
-    private var searches: [NodeID: Int] = [:]
+    private var failedAttempts: [NodeID: Int] = [:]
     /// The current voter set, by id.
     private var voters: [NodeID: Voter] = [:]
     /// The time of the last contact with each voter.
@@ -68,7 +68,7 @@ struct PeerAddresses {
     }
 
     /// Records contact with a voter; other ids are ignored, because they are unbounded.
-    mutating func noteContact(with id: NodeID, at now: MonotonicTime) {
+    mutating func recordContact(with id: NodeID, at now: MonotonicTime) {
         if voters[id] != nil { contacts[id] = now }
     }
 
@@ -80,7 +80,7 @@ struct PeerAddresses {
     /// replicas reject it.
     func respondent(for voter: NodeID) -> NodeID {
         let servers = bootstrapIDs
-        guard voter >= 0, let failures = searches[voter], failures >= Self.patience,
+        guard voter >= 0, let failures = failedAttempts[voter], failures >= Self.maxDirectAttempts,
             !servers.isEmpty
         else { return voter }
         let turn = failures % (servers.count + 1)
@@ -89,12 +89,12 @@ struct PeerAddresses {
 
     /// Records that the voter responded at the address of `respondent`.
     mutating func found(_ voter: NodeID, at respondent: NodeID, in set: VoterSet?) {
-        searches[voter] = nil
+        failedAttempts[voter] = nil
         guard respondent != voter, let address = address(of: respondent, in: set) else { return }
         learned[voter] = address
     }
 
     mutating func missed(_ voter: NodeID) {
-        searches[voter, default: 0] &+= 1
+        failedAttempts[voter, default: 0] &+= 1
     }
 }

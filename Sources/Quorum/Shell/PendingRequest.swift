@@ -8,9 +8,9 @@ struct PendingRequest: Sendable {
 
     /// The response size limit of a fetch.
     let maxBytes: Int
-    let answer: @Sendable (Result<PeerResponse, Failure>) -> Void
+    let completion: @Sendable (Result<PeerResponse, Failure>) -> Void
 
-    func refuse(_ refusal: Refusal) { answer(.failure(refusal.failure)) }
+    func refuse(_ refusal: Refusal) { completion(.failure(refusal.failure)) }
 }
 
 extension PendingRequest.Refusal {

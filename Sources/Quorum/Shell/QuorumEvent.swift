@@ -1,5 +1,4 @@
 import Essentials
-import NIOCore
 import Raft
 import Storage
 
@@ -8,12 +7,12 @@ enum QuorumEvent: Sendable {
     /// A request from another replica, with the token for its response.
     case request(PeerRequest, RequestToken)
     /// The response to an outbound request, or its failure.
-    case answer(Result<PeerResponse, Failure>, to: PeerQuestion)
+    case response(Result<PeerResponse, Failure>, to: PeerRequestContext)
     /// The request was not sent, because the peer's address is unknown.
-    case addressUnknown(PeerQuestion)
+    case addressUnknown(PeerRequestContext)
     case connectionLost(to: NodeID)
     /// The response to a leader probe from this controller, whose log is corrupt.
-    case probeAnswered(PeerResponse)
+    case probeResponse(PeerResponse)
     /// A disk operation of the given participation has completed.
     case disk(DiskReport, participation: Int)
     /// The write of an observer's commit checkpoint has completed or failed.
@@ -59,17 +58,17 @@ enum DiskReport: Sendable {
     case snapshotLoaded(
         SnapshotID, Result<@Sendable () -> Void, any Error>, begun: MonotonicTime)
     /// The checkpoint of the new log start offset has completed or failed.
-    case logStartNoted(LogStartTicket, LogError?)
+    case logStartCheckpointed(LogStartTicket, LogError?)
     case segmentsRemoved(LogError?)
 }
 
 /// The context of an outbound request, kept for handling its response.
-struct PeerQuestion: Sendable {
+struct PeerRequestContext: Sendable {
     enum Purpose: Sendable {
         /// A request from the state machine.
         case raft(RaftRequest)
         /// An observer's verification of a leader's log, which precedes the state machine's request.
-        case recognition(of: ObservedCommit, epoch: LeaderEpoch, before: RaftRequest)
+        case verification(of: ObservedCommit, epoch: LeaderEpoch, before: RaftRequest)
         /// A report of this voter's address to the leader.
         case updateVoter
     }

@@ -59,7 +59,7 @@ extension QuorumNode {
     func readConfirmed(_ token: RequestToken, in running: Participation) {
         guard let complete = running.waiting.reads.removeValue(forKey: token) else { return }
         running.waiting.confirmedReads.append((highWatermark, complete))
-        readsMayBeDone(running)
+        completeReads(running)
     }
 
     func readRefused(_ token: RequestToken, in running: Participation) {
@@ -69,7 +69,7 @@ extension QuorumNode {
     }
 
     /// Completes the confirmed reads whose records have all been delivered.
-    func readsMayBeDone(_ running: Participation) {
+    func completeReads(_ running: Participation) {
         let due = running.waiting.confirmedReads.filter { $0.end <= deliveredOffset }
         guard !due.isEmpty else { return }
         running.waiting.confirmedReads.removeAll { $0.end <= deliveredOffset }
@@ -111,10 +111,10 @@ extension QuorumNode {
             case .passed: break
             case .silent: return refuse(.invalidRequest, "is down or unreachable")
             case .lagging: return refuse(.invalidRequest, "is behind in the metadata log")
-            case .pending where eventLoop.now + Self.changePause >= deadline:
+            case .pending where eventLoop.now + Self.changeRetryBackoff >= deadline:
                 return refuse(.requestTimedOut, "has not fetched the whole log in time")
             case .pending:
-                eventLoop.assumeIsolated().scheduleTask(in: Self.changePause) {
+                eventLoop.assumeIsolated().scheduleTask(in: Self.changeRetryBackoff) {
                     self.transferLeadership(
                         to: successor, requestedAt: requestedAt, deadline: deadline,
                         completion: completion)
@@ -146,7 +146,7 @@ extension QuorumNode {
         switch outcome {
         case .handedOver:
             running.waiting.handOvers[token] = waiter
-            return leaderMayBeKnown()
+            return completeTransfers()
         case .notLeader(let leader, let epoch):
             failure = .notLeader(leader, epoch: epoch)
         case .notVoter:
@@ -171,7 +171,7 @@ extension QuorumNode {
     }
 
     /// Completes the pending transfers once a later epoch has a leader.
-    func leaderMayBeKnown() {
+    func completeTransfers() {
         guard let running, let leader else { return }
         let done = running.waiting.handOvers.filter { epoch > $0.value.epoch }
         for token in done.keys.sorted(by: { $0.rawValue < $1.rawValue }) {

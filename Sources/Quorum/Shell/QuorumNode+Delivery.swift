@@ -34,8 +34,8 @@ extension QuorumNode {
                 stoppedLeading(epoch, in: running)
             }
         }
-        readsMayBeDone(running)
-        considerSnapshot()
+        completeReads(running)
+        maybeTakeSnapshot()
     }
 
     private func deliverBatches(
@@ -53,18 +53,19 @@ extension QuorumNode {
             } catch {
                 logger.critical(
                     "a committed batch can't be read", metadata: ["error": "\(error.reason)"])
-                return options.isController ? awaitRefetch(after: damagedLog) : giveUp(damagedLog)
+                return options.isController
+                    ? awaitRefetch(after: corruptLogError) : failPermanently(corruptLogError)
             }
             running.snapshots.bytesSinceLast += bytes.readableBytes
             for batch in batches where batch.baseOffset >= deliveredOffset {
                 deliveredOffset = batch.nextOffset
                 listener?.committed(batch)
             }
-            if let last = batches.last { noteCommit(last, in: running) }
+            if let last = batches.last { recordCommit(last, in: running) }
         }
     }
 
-    private func noteCommit(_ batch: CommittedBatch, in running: Participation) {
+    private func recordCommit(_ batch: CommittedBatch, in running: Participation) {
         guard !options.isController else { return }
         let epochBefore = running.raft.log.epoch(before: batch.baseOffset)
         var commit = ObservedCommit(endOffset: batch.nextOffset, epoch: batch.epoch)
@@ -72,7 +73,7 @@ extension QuorumNode {
             commit.batch = ObservedCommit.Batch(
                 baseOffset: batch.baseOffset, epochBefore: epochBefore, checksum: batch.checksum)
         }
-        noteCommit(commit)
+        recordCommit(commit)
     }
 
     // MARK: Loading a snapshot
@@ -107,7 +108,7 @@ extension QuorumNode {
             install()
             deliveredOffset = id.endOffset
             origin.snapshots.bytesSinceLast = 0
-            noteCommit(ObservedCommit(id))
+            recordCommit(ObservedCommit(id))
             logger.info(
                 "loaded a metadata snapshot",
                 metadata: [
@@ -125,18 +126,18 @@ extension QuorumNode {
             "a metadata snapshot can't be loaded",
             metadata: ["path": "\(path)", "error": "\(error)"])
         switch error as? QuorumError {
-        case .damagedSnapshot where !options.isController:
+        case .corruptSnapshot where !options.isController:
             // An observer's snapshot is only a copy: delete it and refetch it.
             try? fileSystem.remove(path)
-            storageFailed(.damaged(at: id.endOffset), in: running)
-        case let known? where options.isController && known.isOfMetadataFiles:
+            storageFailed(.corrupt(at: id.endOffset), in: running)
+        case let known? where options.isController && known.requiresRefetch:
             awaitRefetch(after: known)
         case .storage(let failure):
             storageFailed(failure, in: running)
         case let known?:
-            giveUp(known)
+            failPermanently(known)
         case nil:
-            giveUp(.unreadable(path: path, reason: "\(error)"))
+            failPermanently(.unreadable(path: path, reason: "\(error)"))
         }
     }
 }

@@ -113,35 +113,35 @@ extension QuorumNode {
     ///
     /// Without one, the node is new, or an operator made it accept another quorum. The metadata may then be from a
     /// backup, and older than the state that this node last acted on.
-    package var knowsItsQuorum: Bool { !commit.isNew }
+    package var hasCommitCheckpoint: Bool { !commit.isNew }
 
     /// Defers the first checkpoint until `allowCommitCheckpoint`; call it before `start`.
     ///
     /// A checkpoint implies that this node has finished reconciling its logs with metadata that is new to it.
-    package func keepNoteBack() { commit.isKeptBack = true }
+    package func deferCommitCheckpoint() { commit.isDeferred = true }
 
-    package func noteQuorum() {
+    package func allowCommitCheckpoint() {
         eventLoop.preconditionInEventLoop()
-        guard commit.isKeptBack else { return }
-        commit.isKeptBack = false
+        guard commit.isDeferred else { return }
+        commit.isDeferred = false
         writeCommit()
     }
 
     /// Restores the commit checkpoint from disk, unless a commit is already known.
-    func recallCommit(_ snapshot: SnapshotID?) {
+    func restoreCommit(_ snapshot: SnapshotID?) {
         guard !options.isController, commit.known == nil else { return }
         do throws(FileError) {
-            commit.recall(try ObservedCommit.read(from: options.directoryPath, fileSystem))
+            commit.restore(try ObservedCommit.read(from: options.directoryPath, fileSystem))
         } catch {
             // The snapshot, if any, still gives a lower bound.
             logger.warning(
                 "failed to read this broker's metadata commit checkpoint",
                 metadata: ["error": "\(error)"])
         }
-        if let snapshot { noteCommit(ObservedCommit(snapshot)) }
+        if let snapshot { recordCommit(ObservedCommit(snapshot)) }
     }
 
-    func noteCommit(_ new: ObservedCommit) {
+    func recordCommit(_ new: ObservedCommit) {
         guard !options.isController, commit.raise(to: new) else { return }
         // The first checkpoint is written immediately, later ones every few seconds.
         if commit.isNew { writeCommit() }

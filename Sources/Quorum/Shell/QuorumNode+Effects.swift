@@ -49,10 +49,10 @@ extension QuorumNode {
             writeElection(running)
         case .send(let request, let peer, let id):
             send(request, to: peer, id: id, in: running)
-        case .answer(let token, let response):
-            answer(token, response, in: running)
-        case .answerFetch(let token, let answer):
-            answerFetch(token, answer, in: running)
+        case .respond(let token, let response):
+            sendResponse(token, response, in: running)
+        case .respondToFetch(let token, let plan):
+            respondToFetch(token, plan, in: running)
         case .refuse(let token):
             running.requests.removeValue(forKey: token)?.refuse(.tooMany)
         case .appendLeaderChange(let change):
@@ -97,8 +97,9 @@ extension QuorumNode {
                 fetched ?? ByteBuffer(), of: id, at: position, isLast: isLast, in: running)
         case .discardSnapshotDownload:
             discardDownload(running)
-        case .answerSnapshot(let token, let id, let position, let maxBytes):
-            answerSnapshot(token, id, position: position, maxBytes: Int(maxBytes), in: running)
+        case .respondToFetchSnapshot(let token, let id, let position, let maxBytes):
+            respondToFetchSnapshot(
+                token, id, position: position, maxBytes: Int(maxBytes), in: running)
         case .readConfirmed(let token):
             readConfirmed(token, in: running)
         case .readRefused(let token):
@@ -108,7 +109,7 @@ extension QuorumNode {
         case .recovered:
             recovered(running)
         case .halt(let reason):
-            contradicted("this node has halted: \(reason)")
+            handleDivergence("this node has halted: \(reason)")
         }
     }
 
@@ -118,7 +119,7 @@ extension QuorumNode {
     ) throws(LogError) {
         // R10: never truncate committed records, including those committed before the last start.
         if let objection = committedRecords(of: running).objection(toTruncationAt: offset) {
-            return contradicted(objection)
+            return handleDivergence(objection)
         }
         logger.info("truncating the metadata log", metadata: ["offset": "\(offset)"])
         if let acknowledged = running.acknowledged {
@@ -139,10 +140,10 @@ extension QuorumNode {
                 "leader": "\(leader.map { $0.description } ?? "none")", "epoch": "\(epoch)",
             ])
         lastLeader = leader ?? lastLeader
-        recognition.leaderChanged(isKnown: leader != nil, now: now)
+        verification.leaderChanged(isKnown: leader != nil, now: now)
         listener?.leaderChanged(self.leader, epoch: epoch)
-        leaderMayBeKnown()
-        tellOwnAddress()
+        completeTransfers()
+        reportOwnAddress()
     }
 
     func votersChanged(_ set: VoterSet?) {
@@ -150,7 +151,7 @@ extension QuorumNode {
         addresses.adopt(voters)
         logger.info("quorum voters", metadata: ["voters": "\(voters)"])
         listener?.votersChanged(voters)
-        tellOwnAddress()
+        reportOwnAddress()
     }
 
     func stoppedLeading(_ epoch: LeaderEpoch, in running: Participation) {

@@ -17,10 +17,10 @@ extension QuorumNode {
         admit(event)
         switch event {
         case .request(let request, let token): take(request, token)
-        case .answer(let result, let question): take(result, to: question)
-        case .addressUnknown(let question): failed(question)
+        case .response(let result, let context): take(result, to: context)
+        case .addressUnknown(let context): failed(context)
         case .connectionLost(let peer): step(.connectionLost(to: peer))
-        case .probeAnswered(let response): probeAnswered(response)
+        case .probeResponse(let response): handleProbeResponse(response)
         case .disk(let report, let number): take(report, number)
         case .commitWritten: commit.endWriting()
         case .timer(let timer): take(timer)
@@ -37,9 +37,9 @@ extension QuorumNode {
         case .checkpoint:
             if options.isController { writeCheckpoint() } else { writeCommit() }
         case .everySecond:
-            tellOwnAddress()
-            considerSnapshot()
-            explainStandstill()
+            reportOwnAddress()
+            maybeTakeSnapshot()
+            logElectionStall()
             continueAwaitingRefetch()
         }
     }
@@ -81,11 +81,11 @@ extension QuorumNode {
             snapshotVerified(id, result, participation)
         case .servedSnapshotChecked(let error):
             participation.diskWork.remove(.snapshotCheck)
-            if let error, error.isOfMetadataFiles { servedCorruptData(error, in: participation) }
+            if let error, error.requiresRefetch { servedCorruptData(error, in: participation) }
         case .snapshotLoaded(let id, let result, let begun):
             snapshotLoaded(id, result, begun: begun, participation)
-        case .logStartNoted(let ticket, let error):
-            logStartNoted(ticket, error, participation)
+        case .logStartCheckpointed(let ticket, let error):
+            logStartCheckpointed(ticket, error, participation)
         case .segmentsRemoved(let error):
             segmentsRemoved(error, participation)
         }

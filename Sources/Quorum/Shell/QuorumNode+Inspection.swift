@@ -19,7 +19,7 @@ extension QuorumNode {
             voters: voters.map { voter in
                 QuorumView.KnownVoter(
                     voter: voter,
-                    silence: voter.id == options.local
+                    timeSinceContact: voter.id == options.local
                         ? .zero : addresses.contacts[voter.id].map { now - $0 })
             })
     }
@@ -29,7 +29,7 @@ extension QuorumNode {
         eventLoop.preconditionInEventLoop()
         if case .corrupt(let corrupt) = phase { return [HealthFinding(corrupt.problem)] }
         guard let running else { return [] }
-        if let reason = standstill.reason(running.raft, now: now) {
+        if let reason = electionStall.reason(running.raft, now: now) {
             return [HealthFinding("no controller can be elected: \(reason)")]
         }
         if running.raft.lostEnd != nil {
@@ -58,8 +58,8 @@ extension QuorumNode {
     ) -> QuorumDescription.Leading {
         let raft = running.raft
         let now = now
-        let today = SystemClock.unixMilliseconds
-        let timestamp = { (time: MonotonicTime) in today - (now - time).milliseconds }
+        let wallClock = SystemClock.unixMilliseconds
+        let timestamp = { (time: MonotonicTime) in wallClock - (now - time).milliseconds }
         func replica(
             _ id: NodeID, _ directory: DirectoryID?, held: Offset?, lastFetch: MonotonicTime?,
             lastCaughtUp: MonotonicTime?
@@ -103,15 +103,15 @@ extension QuorumNode {
     }
 
     /// Logs why no leader can be elected, once that has persisted; called every second.
-    func explainStandstill() {
+    func logElectionStall() {
         guard options.isController else { return }
         let now = now
-        let isDue = standstill.isDue(
-            hearsLeader: running?.raft.hearsLeader ?? true, now: now)
-        guard isDue, let running, let reason = standstill.reason(running.raft, now: now) else {
+        let isDue = electionStall.isDue(
+            hasLeaderContact: running?.raft.hasLeaderContact ?? true, now: now)
+        guard isDue, let running, let reason = electionStall.reason(running.raft, now: now) else {
             return
         }
-        standstill.wasGiven(at: now)
+        electionStall.markLogged(at: now)
         logger.error("no controller can be elected: \(reason)")
     }
 
@@ -152,7 +152,7 @@ extension QuorumNode {
                     if page.entries.count >= maxRecords { break }
                 }
             } catch {
-                throw damagedLog
+                throw corruptLogError
             }
             if bytes.readableBytes == 0 || page.byteCount >= Self.pageBytes { break }
         }

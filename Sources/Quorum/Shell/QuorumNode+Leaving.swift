@@ -18,34 +18,34 @@ extension QuorumNode {
     ///
     /// - Parameter origin: the participation that started the operation.
     func storageFailed(_ error: LogError, in origin: Participation) {
-        let verdict = MetadataLogVerdict(error, storageFacts)
+        let action = MetadataLogFailureAction(error, storageFacts)
         switch phase {
         case .running(let running) where running === origin:
             logger.error(
                 "metadata log I/O failed; leaving the quorum until the log is usable",
                 metadata: ["error": "\(error)"])
-            switch verdict {
-            case .comeBack:
+            switch action {
+            case .reopen:
                 let election = ElectionState(
                     epoch: running.raft.election.epoch, leader: running.raft.leader)
                 leave(running, backTo: options.isController ? nil : election)
             case .refetch(let reason): awaitRefetch(after: reason)
-            case .giveUp(let reason): giveUp(reason)
+            case .fail(let reason): failPermanently(reason)
             }
         case .running, .away, .corrupt:
             // That state machine is gone, but the next one would use the same disk.
-            if case .giveUp(let reason) = verdict { giveUp(reason) }
+            if case .fail(let reason) = action { failPermanently(reason) }
         case .created, .stopping, .ended: break
         }
     }
 
-    var storageFacts: MetadataLogVerdict.Facts {
-        MetadataLogVerdict.Facts(
+    var storageFacts: MetadataLogFailureAction.Facts {
+        MetadataLogFailureAction.Facts(
             isController: options.isController, directoryFailure: directory?.health.failure,
             folder: metadataFolder, offset: deliveredOffset)
     }
 
-    var damagedLog: QuorumError { .damagedLog(path: metadataFolder, at: deliveredOffset) }
+    var corruptLogError: QuorumError { .corruptLog(path: metadataFolder, at: deliveredOffset) }
 
     /// Returns the highest known high watermark, including the one from before the last start.
     func committedOffset(of participation: Participation) -> Offset {
@@ -61,8 +61,8 @@ extension QuorumNode {
     }
 
     /// Handles a leader whose log contradicts records known to be committed.
-    func contradicted(_ finding: String) {
-        options.isController ? giveUp(.diverged(finding)) : refuseLeader(finding)
+    func handleDivergence(_ finding: String) {
+        options.isController ? failPermanently(.diverged(finding)) : refuseLeader(finding)
     }
 
     /// Leaves the quorum temporarily.
@@ -75,7 +75,7 @@ extension QuorumNode {
     }
 
     /// Leaves the quorum permanently, after an unrecoverable error.
-    func giveUp(_ error: QuorumError) {
+    func failPermanently(_ error: QuorumError) {
         switch phase {
         case .running(let running):
             logger.critical("this node stays out of the quorum: \(error)")
@@ -93,7 +93,7 @@ extension QuorumNode {
     func end(_ running: Participation, _ next: QuorumPhase) {
         lastKnown = LastKnown(running.raft)
         phase = next
-        sayGoodbye(running)
+        announceResignation(running)
         finish(
             running, requests: .unavailable,
             callers: .unknownOutcome("this controller's disk is currently unusable; try again"))
@@ -117,17 +117,17 @@ extension QuorumNode {
     }
 
     /// Sends EndQuorumEpoch if this node was the leader.
-    private func sayGoodbye(_ last: Participation) {
+    private func announceResignation(_ last: Participation) {
         guard case .leader = last.raft.role else { return }
         for effect in last.raft.step(.resign, now: now) {
             switch effect {
             case .send(let request, let peer, let id): send(request, to: peer, id: id, in: last)
-            case .answer(let token, let response): answer(token, response, in: last)
+            case .respond(let token, let response): sendResponse(token, response, in: last)
             // All other effects need the disk, or end with this participation.
-            case .persistElectionState, .answerFetch, .refuse, .appendLeaderChange,
+            case .persistElectionState, .respondToFetch, .refuse, .appendLeaderChange,
                 .appendProposed, .appendFetched, .appendVoters, .truncateLog, .resetLog,
                 .advanceLogStart, .loadSnapshot, .appendSnapshotChunk, .discardSnapshotDownload,
-                .answerSnapshot, .advanceHighWatermark, .leaderChanged, .startedLeading,
+                .respondToFetchSnapshot, .advanceHighWatermark, .leaderChanged, .startedLeading,
                 .stoppedLeading, .votersChanged, .readConfirmed, .readRefused, .transferred,
                 .recovered, .halt:
                 break
@@ -145,16 +145,16 @@ extension QuorumNode {
         guard case .away(let absence) = phase else { return }
         // Earlier disk operations must complete before the log is read again.
         guard !absence.previous.isUsingDisk else { return reopen(after: Self.reopenPause) }
-        if let failure = directory?.health.failure { return giveUp(.storage(failure)) }
+        if let failure = directory?.health.failure { return failPermanently(.storage(failure)) }
         do throws(QuorumError) {
             try open(backTo: absence.election)
         } catch {
-            switch MetadataLogVerdict(opening: error, storageFacts) {
-            case .comeBack:
+            switch MetadataLogFailureAction(opening: error, storageFacts) {
+            case .reopen:
                 logger.error("the metadata log can't be opened", metadata: ["error": "\(error)"])
                 return reopen(after: Self.retryDelay)
             case .refetch(let reason): return awaitRefetch(after: reason)
-            case .giveUp(let reason): return giveUp(reason)
+            case .fail(let reason): return failPermanently(reason)
             }
         }
         logger.info("the metadata log is open again")

@@ -31,29 +31,29 @@ extension QuorumNode {
         let config = raftConfig
         if let problem = config.problem { throw .invalidOptions(problem) }
         let stored = options.isController ? try storedElection() : election
-        let found = try MetadataLog.open(
+        let loaded = try MetadataLog.open(
             directory: directory, path: options.directoryPath,
             segmentBytes: min(
                 max(options.snapshotBytes / 2, Self.segmentBytes.lowerBound),
                 Self.segmentBytes.upperBound), fileSystem: fileSystem)
-        guard !options.bootstrapServers.isEmpty || found.voters.current != nil else {
+        guard !options.bootstrapServers.isEmpty || loaded.voters.current != nil else {
             throw .invalidOptions(
                 "controller.quorum.bootstrap.servers must name at least one controller")
         }
         if options.isController, let stored, stored != .initial, stored != .unknown,
-            !found.hasSnapshot, found.state.endOffset == 0
+            !loaded.hasSnapshot, loaded.state.endOffset == 0
         {
             // A new directory has a bootstrap snapshot, so the folder was deleted. R11: with an empty log, this replica
             // would vote for a candidate that lacks records that it acknowledged.
             throw .missingSnapshot(folder: metadataFolder, logStart: 0)
         }
-        bootstrapRecords = found.bootstrapRecords
-        recallCommit(found.snapshot)
+        bootstrapRecords = loaded.bootstrapRecords
+        restoreCommit(loaded.snapshot)
         let local = ReplicaKey(id: options.local, directory: options.directory)
         let raft = RaftNode(
-            local: local, voters: found.voters, bootstrap: addresses.bootstrapIDs, config: config,
-            election: stored ?? .initial, log: found.state, acknowledged: voteBound(stored),
-            snapshot: found.snapshot,
+            local: local, voters: loaded.voters, bootstrap: addresses.bootstrapIDs, config: config,
+            election: stored ?? .initial, log: loaded.state, acknowledged: voteBound(stored),
+            snapshot: loaded.snapshot,
             generator: SeededGenerator(seed: .random(in: .min ... .max)), now: now)
         if raft.lostEnd != nil {
             logger.error(
@@ -64,15 +64,15 @@ extension QuorumNode {
                 "this controller is not a voter; it observes until `millrace quorum add-voter`",
                 metadata: ["replica": "\(local)"])
         }
-        recognition.beginSearch(now: now)
+        verification.beginSearch(now: now)
         participations += 1
         let running = Participation(
-            number: participations, raft: raft, log: found.log,
-            acknowledged: beginAcknowledging(raft),
-            snapshots: SnapshotState(newest: found.snapshot, now: now))
+            number: participations, raft: raft, log: loaded.log,
+            acknowledged: openAcknowledgedEnd(raft),
+            snapshots: SnapshotState(newest: loaded.snapshot, now: now))
         phase = .running(running)
-        if let snapshot = found.snapshot { deliver(.load(snapshot), in: running) }
-        votersChanged(found.voters.current)
+        if let snapshot = loaded.snapshot { deliver(.load(snapshot), in: running) }
+        votersChanged(loaded.voters.current)
     }
 
     /// Loads the election state, and makes sure that it is durable.
@@ -81,14 +81,14 @@ extension QuorumNode {
         switch try stateFile.read(clusterID: options.clusterID) {
         case .missing:
             stored = .unknown
-        case .damaged(let reason):
+        case .corrupt(let reason):
             logger.error(
                 "the quorum state is corrupt; this controller votes again once it has followed a leader",
                 metadata: ["path": "\(stateFile.path)", "reason": "\(reason)"])
             do throws(FileError) {
-                try stateFile.setAside()
+                try stateFile.quarantine()
             } catch {
-                throw .damagedState(path: stateFile.path, reason: reason)
+                throw .corruptState(path: stateFile.path, reason: reason)
             }
             stored = .unknown
         case .state(let state):
@@ -138,15 +138,15 @@ extension QuorumNode {
     }
 
     /// Opens the checkpoint of the acknowledged end, and resets it to the log end unless records were lost.
-    private func beginAcknowledging(_ raft: RaftNode) -> AcknowledgedEnd? {
+    private func openAcknowledgedEnd(_ raft: RaftNode) -> AcknowledgedEnd? {
         guard options.isController else { return nil }
         do throws(FileError) {
-            let note = try AcknowledgedEnd(in: options.directoryPath, fileSystem)
+            let checkpoint = try AcknowledgedEnd(in: options.directoryPath, fileSystem)
             if raft.lostEnd == nil, raft.log.endOffset > 0 {
-                try note.restart(
+                try checkpoint.restart(
                     at: EpochEnd(epoch: raft.log.lastEpoch, endOffset: raft.log.endOffset))
             }
-            return note
+            return checkpoint
         } catch {
             logger.warning(
                 "failed to checkpoint acknowledged metadata", metadata: ["error": "\(error)"])

@@ -3,7 +3,6 @@ package import Essentials
 import Logging
 import NIOCore
 import Raft
-import Records
 
 /// Outbound requests and their responses.
 extension QuorumNode {
@@ -22,10 +21,10 @@ extension QuorumNode {
         _ request: RaftRequest, to peer: NodeID, id: RequestID, in participation: Participation
     ) {
         // Before following a leader, verify that it has the records known to be committed.
-        if peer == participation.raft.leader, !isRecognised(peer),
+        if peer == participation.raft.leader, !isVerified(peer),
             let commit = commit.known
         {
-            return recognise(peer, commit, before: request, id: id, in: participation)
+            return verifyLeader(peer, commit, before: request, id: id, in: participation)
         }
         var wire = PeerRequest(.raft(request))
         var respondent = peer
@@ -39,41 +38,42 @@ extension QuorumNode {
         case .fetchSnapshot: wire.maxBytes = min(options.snapshotChunkBytes, fetchBytes)
         }
         ask(
-            PeerQuestion(
+            PeerRequestContext(
                 participation: participation.number, peer: peer, respondent: respondent, id: id,
                 purpose: .raft(request), maxBytes: wire.maxBytes), wire, in: participation)
     }
 
     func ask(
-        _ question: PeerQuestion, _ request: PeerRequest, in participation: Participation
+        _ context: PeerRequestContext, _ request: PeerRequest, in participation: Participation
     ) {
         let set = participation.raft.voterSet
-        guard let address = addresses.address(of: question.respondent, in: set) else {
-            return eventLoop.execute { self.handle(.addressUnknown(question)) }
+        guard let address = addresses.address(of: context.respondent, in: set) else {
+            return eventLoop.execute { self.handle(.addressUnknown(context)) }
         }
         peers.ask(
-            question.respondent, at: address, request,
+            context.respondent, at: address, request,
             timeout: participation.raft.config.requestTimeout
-        ) { [weak self] result in self?.handle(.answer(result, to: question)) }
+        ) { [weak self] result in self?.handle(.response(result, to: context)) }
     }
 
     // MARK: Responses
 
-    func take(_ result: Result<PeerResponse, Failure>, to question: PeerQuestion) {
+    func take(_ result: Result<PeerResponse, Failure>, to context: PeerRequestContext) {
         // Request ids restart with each participation.
-        guard let running, running.number == question.participation else { return }
-        switch question.purpose {
+        guard let running, running.number == context.participation else { return }
+        switch context.purpose {
         case .raft(let request):
             do throws(Failure) {
-                try take(try result.get(), to: question, request, in: running)
+                try take(try result.get(), to: context, request, in: running)
             } catch {
-                failed(question, request, error, in: running)
+                failed(context, request, error, in: running)
             }
-        case .recognition(let commit, let epoch, let request):
-            compared(commit, with: result, question, epoch: epoch, before: request, in: running)
+        case .verification(let commit, let epoch, let request):
+            completeVerification(
+                commit, with: result, context, epoch: epoch, before: request, in: running)
         case .updateVoter:
             // The update is resent until the voter set has the new address.
-            running.isTellingAddress = false
+            running.isReportingAddress = false
             if case .failure(let error) = result {
                 logger.debug(
                     "failed to update this voter's address", metadata: ["error": "\(error)"])
@@ -82,37 +82,39 @@ extension QuorumNode {
     }
 
     private func take(
-        _ response: PeerResponse, to question: PeerQuestion, _ request: RaftRequest,
+        _ response: PeerResponse, to context: PeerRequestContext, _ request: RaftRequest,
         in running: Participation
     ) throws(Failure) {
-        let answer = try readAnswer(response, question)
-        addresses.noteContact(with: question.respondent, at: now)
+        let raftResponse = try decodeResponse(response, context)
+        addresses.recordContact(with: context.respondent, at: now)
         switch request {
         case .vote:
             addresses.found(
-                question.peer, at: question.respondent, in: running.raft.voterSet)
+                context.peer, at: context.respondent, in: running.raft.voterSet)
         case .fetch: fetchBytes = min(fetchBytes * 2, options.maxFetchBytes)
         case .beginQuorumEpoch, .endQuorumEpoch, .fetchSnapshot: break
         }
-        if let leader = answer.leader, let endpoint = response.leaderEndpoint {
-            learn(endpoint, of: leader, epoch: answer.epoch)
+        if let leader = raftResponse.leader, let endpoint = response.leaderEndpoint {
+            learn(endpoint, of: leader, epoch: raftResponse.epoch)
         }
-        if case .fetch(let answer) = answer { noteOlderLeader(answer, in: running) }
-        step(.response(answer, to: question.id), fetched: response.bytes)
+        if case .fetch(let raftResponse) = raftResponse {
+            handleOlderLeader(raftResponse, in: running)
+        }
+        step(.response(raftResponse, to: context.id), fetched: response.bytes)
     }
 
     /// Validates a response's payload, and converts the response for the state machine.
-    private func readAnswer(
-        _ response: PeerResponse, _ question: PeerQuestion
+    private func decodeResponse(
+        _ response: PeerResponse, _ context: PeerRequestContext
     ) throws(Failure) -> RaftResponse {
-        guard case .raft(let answer) = response.content else {
+        guard case .raft(let raftResponse) = response.content else {
             throw Failure(.invalidRequest, "the response does not match the request")
         }
-        switch answer {
-        case .vote, .beginQuorumEpoch, .endQuorumEpoch: return answer
+        switch raftResponse {
+        case .vote, .beginQuorumEpoch, .endQuorumEpoch: return raftResponse
         case .fetch(var fetch):
             guard case .records(_, let highWatermark, let logStartOffset) = fetch.outcome else {
-                return answer
+                return raftResponse
             }
             do throws(QuorumRecordError) {
                 fetch.outcome = .records(
@@ -123,51 +125,51 @@ extension QuorumNode {
             }
             return .fetch(fetch)
         case .fetchSnapshot(let fetch):
-            guard case .chunk(_, let count, let size) = fetch.outcome else { return answer }
-            guard size <= Self.maxSnapshotBytes, count <= question.maxBytes,
+            guard case .chunk(_, let count, let size) = fetch.outcome else { return raftResponse }
+            guard size <= Self.maxSnapshotBytes, count <= context.maxBytes,
                 count == response.bytes.readableBytes
             else {
                 throw Failure(
                     .messageTooLarge,
                     "the leader's snapshot or chunk has an invalid size: \(size) bytes")
             }
-            return answer
+            return raftResponse
         }
     }
 
     private func failed(
-        _ question: PeerQuestion, _ request: RaftRequest, _ error: Failure,
+        _ context: PeerRequestContext, _ request: RaftRequest, _ error: Failure,
         in running: Participation
     ) {
         logger.debug(
             "quorum request failed",
-            metadata: ["peer": "\(question.peer)", "request": "\(request)", "error": "\(error)"])
+            metadata: ["peer": "\(context.peer)", "request": "\(request)", "error": "\(error)"])
         // A voter's former address may belong to another cluster by now; only a bootstrap server is decisive.
         if error.code == .inconsistentClusterID, !options.isController,
-            address(of: question.respondent).map(options.bootstrapServers.contains) ?? false
+            address(of: context.respondent).map(options.bootstrapServers.contains) ?? false
         {
             // The mismatch is permanent, so a broker fails. A controller keeps trying, since its other peers may belong
             // to its cluster.
-            return giveUp(.otherCluster(error.message))
+            return failPermanently(.otherCluster(error.message))
         }
         switch request {
-        case .vote: addresses.missed(question.peer)
+        case .vote: addresses.missed(context.peer)
         case .fetch, .fetchSnapshot:
             guard error.status == .deadlineExceeded else { break }
             // The response may have been too large to arrive within the timeout.
             fetchBytes = max(fetchBytes / 2, min(Self.minFetchBytes, options.maxFetchBytes))
         case .beginQuorumEpoch, .endQuorumEpoch: break
         }
-        if error.isConnectionRefused { step(.connectionLost(to: question.peer)) }
-        step(.requestFailed(question.id))
+        if error.isConnectionRefused { step(.connectionLost(to: context.peer)) }
+        step(.requestFailed(context.id))
     }
 
     /// Handles a request that could not be sent.
-    func failed(_ question: PeerQuestion) {
-        guard let running, running.number == question.participation else { return }
-        switch question.purpose {
-        case .raft, .recognition: step(.requestFailed(question.id))
-        case .updateVoter: running.isTellingAddress = false
+    func failed(_ context: PeerRequestContext) {
+        guard let running, running.number == context.participation else { return }
+        switch context.purpose {
+        case .raft, .verification: step(.requestFailed(context.id))
+        case .updateVoter: running.isReportingAddress = false
         }
     }
 

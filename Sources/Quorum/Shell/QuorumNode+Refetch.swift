@@ -96,7 +96,7 @@ extension QuorumNode {
         guard case .corrupt(let corrupt) = phase else { return }
         // A leader contacts a silent voter at least once in each fetch timeout.
         if !corrupt.hasPeers, now - corrupt.leftAt >= options.fetchTimeout * 3 {
-            return giveUp(corrupt.error)
+            return failPermanently(corrupt.error)
         }
         // The wait before a quarantine must fit between two openings, since a successful one restarts it.
         let interval = max(Self.reopenInterval, options.fetchTimeout * 2 + .seconds(5))
@@ -120,12 +120,12 @@ extension QuorumNode {
             peer, at: address, PeerRequest(.raft(.fetch(fetch)), maxBytes: 1), timeout: .seconds(1)
         ) { [weak self] result in
             // A failed probe is repeated a second later.
-            if case .success(let response) = result { self?.handle(.probeAnswered(response)) }
+            if case .success(let response) = result { self?.handle(.probeResponse(response)) }
         }
     }
 
     /// Treats a request that arrives while the log is corrupt as evidence of another controller.
-    func noteWhileCorrupt(_ request: PeerRequest) {
+    func recordPeerWhileCorrupt(_ request: PeerRequest) {
         guard case .corrupt(var corrupt) = phase, case .raft(let content) = request.content else {
             return
         }
@@ -140,23 +140,26 @@ extension QuorumNode {
         phase = .corrupt(corrupt)
     }
 
-    func probeAnswered(_ response: PeerResponse) {
-        guard case .corrupt(var corrupt) = phase, case .raft(.fetch(let answer)) = response.content
+    func handleProbeResponse(_ response: PeerResponse) {
+        guard case .corrupt(var corrupt) = phase,
+            case .raft(.fetch(let fetchResponse)) = response.content
         else { return }
         corrupt.hasPeers = true
-        if let leader = answer.leader, leader != options.local {
+        if let leader = fetchResponse.leader, leader != options.local {
             corrupt.leader = leader
             if let endpoint = response.leaderEndpoint { addresses.learn(endpoint, of: leader) }
         }
         phase = .corrupt(corrupt)
         // R27: only the leader's own response counts, because followers keep naming a dead leader.
-        guard answer.outcome == .fencedEpoch, corrupt.previous?.isUsingDisk != true else { return }
+        guard fetchResponse.outcome == .fencedEpoch, corrupt.previous?.isUsingDisk != true else {
+            return
+        }
         // R13: a leader that has not resigned by now has a majority without this controller's earlier fetches.
         guard now - corrupt.leftAt > options.fetchTimeout * 2 else { return }
         do throws(QuorumError) {
             let epoch = max(
                 try storedElection().epoch, lastAcknowledgedEnd()?.epoch ?? 0, lastKnown.epoch)
-            guard answer.epoch >= epoch else { return }
+            guard fetchResponse.epoch >= epoch else { return }
             try quarantineLog(acknowledgedThrough: epoch)
         } catch {
             return openingFailed(error)
@@ -197,11 +200,11 @@ extension QuorumNode {
     }
 
     private func openingFailed(_ error: QuorumError) {
-        switch MetadataLogVerdict(opening: error, storageFacts) {
-        case .comeBack:
+        switch MetadataLogFailureAction(opening: error, storageFacts) {
+        case .reopen:
             logger.error("the metadata log can't be replaced yet", metadata: ["error": "\(error)"])
         case .refetch(let reason): awaitRefetch(after: reason)
-        case .giveUp(let reason): giveUp(reason)
+        case .fail(let reason): failPermanently(reason)
         }
     }
 }

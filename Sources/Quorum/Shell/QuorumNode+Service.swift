@@ -13,17 +13,17 @@ extension QuorumNode {
     ///   - completion: called once, on any thread.
     package func receive(
         _ request: PeerRequest, clusterID: String,
-        answer: @escaping @Sendable (Result<PeerResponse, Failure>) -> Void
+        completion: @escaping @Sendable (Result<PeerResponse, Failure>) -> Void
     ) {
         guard clusterID == options.clusterID else {
-            return answer(
+            return completion(
                 .failure(
                     Failure(
                         .inconsistentClusterID,
                         "this controller belongs to cluster \(options.clusterID), not to "
                             + "\(clusterID); check controller.quorum.bootstrap.servers")))
         }
-        let pending = PendingRequest(maxBytes: request.maxBytes, answer: answer)
+        let pending = PendingRequest(maxBytes: request.maxBytes, completion: completion)
         if eventLoop.inEventLoop {
             admit(request, pending)
         } else {
@@ -33,7 +33,7 @@ extension QuorumNode {
 
     private func admit(_ request: PeerRequest, _ pending: PendingRequest) {
         guard let running else {
-            noteWhileCorrupt(request)
+            recordPeerWhileCorrupt(request)
             return pending.refuse(.unavailable)
         }
         let token = newToken()
@@ -47,15 +47,15 @@ extension QuorumNode {
         case .raft(let content):
             switch content {
             case .vote(let vote):
-                addresses.noteContact(with: vote.candidate.id, at: now)
+                addresses.recordContact(with: vote.candidate.id, at: now)
             case .beginQuorumEpoch(let begin):
                 if let endpoint = request.leaderEndpoint {
                     learn(endpoint, of: begin.leader, epoch: begin.epoch)
                 }
             case .fetch(let fetch):
-                addresses.noteContact(with: fetch.replica.id, at: now)
+                addresses.recordContact(with: fetch.replica.id, at: now)
                 if let levels = request.metadataLevels {
-                    noteLevels(levels, of: fetch.replica, in: running)
+                    recordLevels(levels, of: fetch.replica, in: running)
                 }
             case .endQuorumEpoch, .fetchSnapshot: break
             }
@@ -63,53 +63,52 @@ extension QuorumNode {
         case .updateVoter(let voter, _):
             takeUpdate(of: voter, in: running)
             guard let pending = running.requests.removeValue(forKey: token) else { return }
-            let standing = EpochResponse(epoch: epoch, leader: leader)
-            pending.answer(.success(PeerResponse(.updateVoter(standing))))
+            let status = EpochResponse(epoch: epoch, leader: leader)
+            pending.completion(.success(PeerResponse(.updateVoter(status))))
         }
     }
 
     // MARK: Responses
 
-    func answer(
+    func sendResponse(
         _ token: RequestToken, _ response: RaftResponse, in participation: Participation
     ) {
         guard let pending = participation.requests.removeValue(forKey: token) else { return }
         respond(to: pending, response, in: participation)
     }
 
-    func answerFetch(
-        _ token: RequestToken, _ answer: FetchAnswer, in running: Participation
+    func respondToFetch(
+        _ token: RequestToken, _ plan: FetchResponsePlan, in running: Participation
     ) {
         guard let pending = running.requests.removeValue(forKey: token) else { return }
         var bytes = ByteBuffer()
         var outcome = FetchResponse.Outcome.records(
-            [], highWatermark: answer.highWatermark, logStartOffset: answer.logStartOffset)
+            [], highWatermark: plan.highWatermark, logStartOffset: plan.logStartOffset)
         var isCorrupt = false
-        if answer.below > answer.from {
+        if plan.below > plan.from {
             do throws(LogError) {
                 bytes = try running.log.read(
-                    from: answer.from, below: answer.below,
+                    from: plan.from, below: plan.below,
                     maxBytes: min(max(pending.maxBytes, 1), options.maxFetchBytes))
                 // Otherwise the replica would reject the corrupt batches forever, unnoticed by this leader.
                 if (try? QuorumBatches.wholeBatches(in: bytes)) == nil {
                     bytes = ByteBuffer()
-                    throw .damaged(at: answer.from)
+                    throw .corrupt(at: plan.from)
                 }
             } catch {
-                isCorrupt = error.isDamage
+                isCorrupt = error.isCorruption
                 logger.error("the metadata log can't be read", metadata: ["error": "\(error)"])
                 outcome = .unavailable
                 // A leader that the quorum needs does not resign, so the replica must skip the corruption by snapshot.
-                if isCorrupt, let snapshot = running.raft.snapshot, snapshot.endOffset > answer.from
-                {
+                if isCorrupt, let snapshot = running.raft.snapshot, snapshot.endOffset > plan.from {
                     outcome = .snapshot(snapshot)
                 }
             }
         }
-        let response = FetchResponse(epoch: answer.epoch, leader: answer.leader, outcome: outcome)
+        let response = FetchResponse(epoch: plan.epoch, leader: plan.leader, outcome: outcome)
         respond(to: pending, .fetch(response), bytes: bytes, in: running)
         if isCorrupt {
-            servedCorruptData(.damagedLog(path: metadataFolder, at: answer.from), in: running)
+            servedCorruptData(.corruptLog(path: metadataFolder, at: plan.from), in: running)
         }
     }
 
@@ -121,7 +120,7 @@ extension QuorumNode {
         let endpoint = response.leader.flatMap { leader in
             leader < 0 ? nil : addresses.address(of: leader, in: participation.raft.voterSet)
         }
-        pending.answer(
+        pending.completion(
             .success(PeerResponse(.raft(response), bytes: bytes, leaderEndpoint: endpoint)))
     }
 }

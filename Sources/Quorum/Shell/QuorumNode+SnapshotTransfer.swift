@@ -116,7 +116,7 @@ extension QuorumNode {
     /// Replaces the log with a snapshot that is on disk.
     func resetLog(to id: SnapshotID, in running: Participation) throws(LogError) {
         if let objection = committedRecords(of: running).objection(toReplacementBy: id) {
-            return contradicted(objection)
+            return handleDivergence(objection)
         }
         logger.info("replacing the metadata log", metadata: ["snapshot": "\(id)"])
         try running.log.reset(to: id)
@@ -127,7 +127,7 @@ extension QuorumNode {
 
     // MARK: Serving
 
-    func answerSnapshot(
+    func respondToFetchSnapshot(
         _ token: RequestToken, _ id: SnapshotID, position: Int64, maxBytes: Int,
         in running: Participation
     ) {

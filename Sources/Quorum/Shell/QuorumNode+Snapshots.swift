@@ -12,7 +12,7 @@ extension QuorumNode {
     func path(of id: SnapshotID) -> String { "\(metadataFolder)/\(SnapshotFile.name(of: id))" }
 
     /// Takes a snapshot if enough bytes or time have accumulated since the last one.
-    func considerSnapshot() {
+    func maybeTakeSnapshot() {
         guard let running, !running.deliveries.isLoading, !running.diskWork.contains(.snapshot),
             deliveredOffset > running.snapshots.newest?.endOffset ?? 0
         else { return }
@@ -86,7 +86,7 @@ extension QuorumNode {
             }
             origin.snapshots.setNewest(id, bytes: bytes)
             step(.snapshotTaken(id))
-            considerSnapshot()
+            maybeTakeSnapshot()
         case .failure(let error):
             logger.error(
                 "a metadata snapshot can't be written; the log is kept as it is",
@@ -123,11 +123,12 @@ extension QuorumNode {
             } catch {
                 failure = error
             }
-            report(.logStartNoted(ticket, failure), for: number)
+            report(.logStartCheckpointed(ticket, failure), for: number)
         }
     }
 
-    func logStartNoted(_ ticket: LogStartTicket, _ error: LogError?, _ origin: Participation) {
+    func logStartCheckpointed(_ ticket: LogStartTicket, _ error: LogError?, _ origin: Participation)
+    {
         origin.diskWork.remove(.logStart)
         if let error { return storageFailed(error, in: origin) }
         guard isRunning(origin) else { return }

@@ -20,7 +20,7 @@ package struct VoterChangeOptions: Hashable, Sendable {
 /// Changing the voters, one at a time.
 extension QuorumNode {
     /// The backoff after a retriable rejection.
-    static let changePause = TimeAmount.milliseconds(50)
+    static let changeRetryBackoff = TimeAmount.milliseconds(50)
 
     /// An operator's pending request.
     private struct VoterRequest {
@@ -138,13 +138,13 @@ extension QuorumNode {
         _ request: VoterRequest, after error: VoterChangeError, since start: MonotonicTime,
         in running: Participation
     ) {
-        let (failure, policy) = error.meaning(for: request.change)
+        let (failure, policy) = error.classification(for: request.change)
         // After a long wait the voters have to prove again that they are live.
         let start = policy == .untilDeadline && !request.options.isDryRun ? now : start
         guard policy != .never, now < start + running.raft.config.checkQuorumTimeout,
-            eventLoop.now + Self.changePause < request.deadline
+            eventLoop.now + Self.changeRetryBackoff < request.deadline
         else { return request.completion(.failure(failure)) }
-        _ = eventLoop.assumeIsolated().scheduleTask(in: Self.changePause) {
+        _ = eventLoop.assumeIsolated().scheduleTask(in: Self.changeRetryBackoff) {
             self.carryOut(request, since: start)
         }
     }
@@ -206,8 +206,8 @@ extension QuorumNode {
     // MARK: This node's own entry
 
     /// Reports this voter's address to the leader if it differs from the voter set.
-    func tellOwnAddress() {
-        guard let running, !running.isTellingAddress, let listener = options.listener,
+    func reportOwnAddress() {
+        guard let running, !running.isReportingAddress, let listener = options.listener,
             listener.port > 0, running.raft.isVoter,
             var voter = running.raft.voterSet?[options.local],
             voter.host != listener.host || voter.port != listener.port,
@@ -217,9 +217,9 @@ extension QuorumNode {
         voter.port = listener.port
         if leader == options.local { return update(voter, in: running) }
         voter.directory = options.directory
-        running.isTellingAddress = true
+        running.isReportingAddress = true
         ask(
-            PeerQuestion(
+            PeerRequestContext(
                 participation: running.number, peer: leader, respondent: leader,
                 id: RequestID(rawValue: 0), purpose: .updateVoter, maxBytes: 0),
             PeerRequest(.updateVoter(voter, epoch: epoch)), in: running)
@@ -255,7 +255,7 @@ extension QuorumNode {
     private static let maxLevels = 8_192
 
     /// Records the metadata levels that a fetching replica supports.
-    func noteLevels(
+    func recordLevels(
         _ levels: ClosedRange<Int32>, of replica: ReplicaKey, in running: Participation
     ) {
         guard case .leader = running.raft.role else { return }

@@ -19,7 +19,7 @@ package final class QuorumNode: @unchecked Sendable {
     /// The minimum interval between checkpoints.
     private static let checkpointInterval = TimeAmount.seconds(5)
     /// How long a stopping leader waits for its EndQuorumEpoch requests to arrive.
-    private static let farewell = TimeAmount.milliseconds(300)
+    private static let resignationGracePeriod = TimeAmount.milliseconds(300)
 
     let options: QuorumOptions
     package let eventLoop: any EventLoop
@@ -48,9 +48,9 @@ package final class QuorumNode: @unchecked Sendable {
     /// The first records of a new cluster, for its first leader to write.
     package internal(set) var bootstrapRecords: [[UInt8]] = []
     /// An observer's latest known commit.
-    var commit = CommitNote()
-    var recognition = LeaderRecognition()
-    var standstill = StandstillNotice()
+    var commit = CommitCheckpoint()
+    var verification = LeaderVerification()
+    var electionStall = ElectionStallMonitor()
     /// The current fetch size, which is halved when a fetch times out.
     var fetchBytes: Int
 
@@ -116,7 +116,7 @@ package final class QuorumNode: @unchecked Sendable {
         do throws(QuorumError) {
             if options.isController { directory = try lockDirectory() }
             try open(backTo: nil)
-        } catch  where options.isController && error.isOfMetadataFiles {
+        } catch  where options.isController && error.requiresRefetch {
             awaitRefetch(after: error)
         } catch {
             // Release the directory, so that another node can start here after a repair.
@@ -149,7 +149,7 @@ package final class QuorumNode: @unchecked Sendable {
     package func stop() async {
         let wasLeading = (try? await eventLoop.submit { self.resign() }.get()) ?? false
         if wasLeading {
-            try? await eventLoop.scheduleTask(in: Self.farewell) {}.futureResult.get()
+            try? await eventLoop.scheduleTask(in: Self.resignationGracePeriod) {}.futureResult.get()
         }
         try? await eventLoop.submit { self.leaveForGood() }.get()
         await threads.stop()

@@ -70,7 +70,7 @@ final class Participation: @unchecked Sendable {
     /// The metadata levels supported by each replica that fetches from this leader.
     var levels: [ReplicaKey: ClosedRange<Int32>] = [:]
     /// Whether an update of this voter's address is in flight.
-    var isTellingAddress = false
+    var isReportingAddress = false
 
     var diskWork: DiskWork = []
     /// The newest election state, while it waits for an older one to be written.

@@ -22,13 +22,13 @@ final class ClientCall: @unchecked Sendable {
     }
 
     let path: String
-    let pieces: [ByteBuffer]
+    let buffers: [ByteBuffer]
     let encoding: PayloadEncoding
     let headers: [(String, String)]
     let timeout: Duration?
     let deadline: NIODeadline?
     /// Whether more messages may follow the first.
-    let isDialogue: Bool
+    let isBidirectional: Bool
 
     var deadlineIndex = -1
     private var phase = Phase.waiting
@@ -49,17 +49,17 @@ final class ClientCall: @unchecked Sendable {
     private var wasRefused = false
 
     init(
-        path: String, pieces: [ByteBuffer], encoding: PayloadEncoding,
+        path: String, buffers: [ByteBuffer], encoding: PayloadEncoding,
         headers: [(String, String)], timeout: Duration?, now: NIODeadline,
-        isDialogue: Bool = false, sink: Sink
+        isBidirectional: Bool = false, sink: Sink
     ) {
         self.path = path
-        self.pieces = pieces
+        self.buffers = buffers
         self.encoding = encoding
         self.headers = headers
         self.timeout = timeout
         self.sink = sink
-        self.isDialogue = isDialogue
+        self.isBidirectional = isBidirectional
         deadline = timeout.map { now + TimeAmount($0) }
     }
 
@@ -78,32 +78,32 @@ final class ClientCall: @unchecked Sendable {
     /// Sends the request; returns `false` if the connection accepts no more streams.
     func open(on connection: HTTP2Connection, _ headers: HTTP2Headers) -> Bool {
         guard let stream = connection.open(headers, delegate: self) else { return false }
-        phase = .open(stream, responsesBefore: transport?.answerCount ?? 0)
+        phase = .open(stream, responsesBefore: transport?.responseCount ?? 0)
         switch encoding {
-        case .protobuf: Self.send(pieces, on: stream)
-        case .json: stream.send(pieces)
+        case .protobuf: Self.send(buffers, on: stream)
+        case .json: stream.send(buffers)
         }
         for message in unsent { Self.send(message, on: stream) }
         unsent = []
-        if !isDialogue { stream.finish() }
+        if !isBidirectional { stream.finish() }
         return true
     }
 
     /// Sends another message on a bidirectional stream.
-    func send(_ pieces: [ByteBuffer]) {
-        invariant(isDialogue, "a second request message for \(path), which accepts only one")
+    func send(_ buffers: [ByteBuffer]) {
+        invariant(isBidirectional, "a second request message for \(path), which accepts only one")
         switch phase {
-        case .waiting: unsent.append(pieces)
-        case .open(let stream, _): Self.send(pieces, on: stream)
+        case .waiting: unsent.append(buffers)
+        case .open(let stream, _): Self.send(buffers, on: stream)
         case .done: break
         }
     }
 
-    private static func send(_ pieces: [ByteBuffer], on stream: HTTP2Stream) {
-        let count = pieces.reduce(0) { $0 + $1.readableBytes }
+    private static func send(_ buffers: [ByteBuffer], on stream: HTTP2Stream) {
+        let count = buffers.reduce(0) { $0 + $1.readableBytes }
         stream.send(
             head: MessageFraming.prefix(count: count), headCount: MessageFraming.prefixBytes,
-            pieces)
+            buffers)
     }
 
     func cancel() {
@@ -137,7 +137,7 @@ final class ClientCall: @unchecked Sendable {
         self.sink = nil
         unsent = []
         // The server responded before it had the whole request, so it does not need the rest.
-        if let stream, stream.queuedBytes > 0 || isDialogue { stream.reset(.cancel) }
+        if let stream, stream.queuedBytes > 0 || isBidirectional { stream.reset(.cancel) }
         transport?.done(self)
         transport = nil
         switch sink {
@@ -156,9 +156,9 @@ extension ClientCall: Expiring {
     func expire() {
         let isUnsent = isUnsent
         if let transport, let timeout, case .open(let stream, let responsesBefore) = phase,
-            let connection = stream.connection, transport.answerCount == responsesBefore
+            let connection = stream.connection, transport.responseCount == responsesBefore
         {
-            transport.missedAnswer(after: timeout, on: connection)
+            transport.recordTimeout(after: timeout, on: connection)
         }
         fail(
             Failure(
@@ -173,23 +173,23 @@ extension ClientCall: Expiring {
 
 extension ClientCall: HTTP2StreamDelegate {
     func streamReceivedHeaders(_ stream: HTTP2Stream) {
-        transport?.heardAnswer()
+        transport?.recordResponse()
         guard httpStatus == 0 else { return }
         // Skip interim (1xx) responses.
         guard let status = stream.headers[":status"].flatMap({ Int($0) }), status >= 200 else {
             return
         }
         httpStatus = status
-        if let tell = transport?.credentials.onThrottle,
-            let note = stream.headers[CallCredentials.throttleHeader]
+        if let report = transport?.credentials.onThrottle,
+            let throttle = stream.headers[CallCredentials.throttleHeader]
         {
-            tell(PercentCoding.decode(note))
+            report(PercentCoding.decode(throttle))
         }
     }
 
     func stream(_ stream: HTTP2Stream, received bytes: UnsafeRawBufferPointer) {
         stream.connection?.consume(bytes.count)
-        transport?.heardAnswer()
+        transport?.recordResponse()
         guard !isDone, let sink else {
             stream.consume(bytes.count)
             return
@@ -275,11 +275,11 @@ extension ClientCall: HTTP2StreamDelegate {
         } else if let error = Failure.fromTrailers(stream.headers) {
             complete(.failure(error))
         } else {
-            completeWell()
+            completeSuccessfully()
         }
     }
 
-    private func completeWell() {
+    private func completeSuccessfully() {
         switch sink {
         case .stream where !assembler.isInsideMessage:
             complete(.success(ByteBuffer()))
@@ -298,7 +298,7 @@ extension ClientCall: HTTP2StreamDelegate {
         switch end {
         case .complete:
             fail(Failure(status: .unknown, "\(address) closed the stream without a response"))
-        case .reset(.refusedStream) where !wasRefused && !isDialogue:
+        case .reset(.refusedStream) where !wasRefused && !isBidirectional:
             // REFUSED_STREAM guarantees that the server has not processed the call, so a retry is safe. This happens
             // before the server's SETTINGS arrive, and around a GOAWAY.
             wasRefused = true
@@ -320,7 +320,7 @@ extension ClientCall: HTTP2StreamDelegate {
             let wanted =
                 transport?.credentials.tls == nil ? "TLS" : "a different client certificate"
             let hint =
-                transport?.answerCount == 0
+                transport?.responseCount == 0
                 ? "; if this persists, the node may require \(wanted)" : ""
             fail(
                 Failure(

@@ -43,7 +43,7 @@ final class ClientTransport: @unchecked Sendable {
     /// The failed connection attempts since the last successful HTTP/2 handshake.
     private var failures = 0
     /// Incremented for each part of any response; if it is unchanged since a call was sent, the peer has been silent.
-    private(set) var answerCount = 0
+    private(set) var responseCount = 0
     /// The last connection that was retired after a timeout; earlier calls still wait on it.
     private var suspect: HTTP2Connection?
     /// Whether the peer may be unreachable, which shortens the next connect timeout.
@@ -52,9 +52,9 @@ final class ClientTransport: @unchecked Sendable {
     private var draining: [HTTP2Connection] = []
     /// The last connection's stream limit, assumed for a new one until its SETTINGS arrive.
     private var maxOpenStreams = 100
-    private var isRoomDue = false
+    private var isStreamWaitCheckScheduled = false
     /// The interval of the PINGs of `confirmContact`.
-    private var contactPace: Duration?
+    private var pingInterval: Duration?
     /// The unchanging header fields of each method.
     private var templates: [String: HTTP2Headers] = [:]
 
@@ -68,7 +68,7 @@ final class ClientTransport: @unchecked Sendable {
     /// The connect timeout for a peer that responded before; a longer wait means that packets are lost.
     private static let reconnectTimeout = Duration.seconds(1)
     /// A call with a shorter timeout proves nothing about its connection by timing out.
-    private static let leastSilence = Duration.milliseconds(250)
+    private static let minSuspectTimeout = Duration.milliseconds(250)
     private static let maxTemplates = 256
 
     init(
@@ -117,7 +117,7 @@ final class ClientTransport: @unchecked Sendable {
         waiting.append(call)
         switch state {
         case .idle: connect()
-        case .connected: makeRoomSoon()
+        case .connected: scheduleStreamWaitCheck()
         case .connecting, .backingOff, .closed: break
         }
     }
@@ -134,8 +134,8 @@ final class ClientTransport: @unchecked Sendable {
     }
 
     func confirmContact(every interval: Duration) {
-        guard contactPace != interval else { return }
-        contactPace = interval
+        guard pingInterval != interval else { return }
+        pingInterval = interval
         for connection in openConnections { connection.confirmContact(every: interval) }
     }
 
@@ -172,7 +172,7 @@ final class ClientTransport: @unchecked Sendable {
 
     private func openWaiting() {
         while let call = waiting.first {
-            guard call.isDone || open(call) else { return makeRoomSoon() }
+            guard call.isDone || open(call) else { return scheduleStreamWaitCheck() }
             waiting.removeFirst()
         }
     }
@@ -186,16 +186,16 @@ final class ClientTransport: @unchecked Sendable {
     }
 
     /// Opens a new connection if the oldest waiting call gets no stream within `maxStreamWait`.
-    private func makeRoomSoon() {
-        guard !isRoomDue, let first = waiting.first else { return }
-        isRoomDue = true
-        eventLoop.scheduleTask(in: .init(limits.maxWaitForRoom)) {
-            self.isRoomDue = false
+    private func scheduleStreamWaitCheck() {
+        guard !isStreamWaitCheckScheduled, let first = waiting.first else { return }
+        isStreamWaitCheckScheduled = true
+        eventLoop.scheduleTask(in: .init(limits.maxStreamWait)) {
+            self.isStreamWaitCheckScheduled = false
             guard case .connected(let connection) = self.state, let next = self.waiting.first else {
                 return
             }
             guard next === first, !next.isDone, connection.hasPeerSettings else {
-                return self.makeRoomSoon()
+                return self.scheduleStreamWaitCheck()
             }
             // This also notifies the transport that the connection accepts no new calls.
             connection.shutDownGracefully()
@@ -242,12 +242,12 @@ final class ClientTransport: @unchecked Sendable {
         return list
     }
 
-    func heardAnswer() { answerCount &+= 1 }
+    func recordResponse() { responseCount &+= 1 }
 
     /// Retires the connection after a call timed out and no response at all has arrived since it was sent.
-    func missedAnswer(after timeout: Duration, on connection: HTTP2Connection) {
+    func recordTimeout(after timeout: Duration, on connection: HTTP2Connection) {
         guard case .connected(let current) = state, current === connection,
-            timeout >= Self.leastSilence,
+            timeout >= Self.minSuspectTimeout,
             // Do not open connection after connection to a peer that is merely slow.
             suspect == nil
         else { return }
@@ -326,7 +326,7 @@ final class ClientTransport: @unchecked Sendable {
         }
         connection.delegate = self
         state = .connected(connection)
-        if let contactPace { connection.confirmContact(every: contactPace) }
+        if let pingInterval { connection.confirmContact(every: pingInterval) }
         openWaiting()
     }
 
@@ -361,11 +361,11 @@ final class ClientTransport: @unchecked Sendable {
             eventLoop.scheduleTask(in: TimeAmount(Self.backoff.pause(after: failures))) {
                 guard case .backingOff = self.state else { return }
                 self.state = .idle
-                self.connectIfWanted()
+                self.connectIfNeeded()
             })
     }
 
-    private func connectIfWanted() {
+    private func connectIfNeeded() {
         guard case .idle = state, waiting.contains(where: { !$0.isDone }) else { return }
         connect()
     }
@@ -376,7 +376,7 @@ final class ClientTransport: @unchecked Sendable {
         guard case .backingOff(let timer) = state else { return }
         timer.cancel()
         state = .idle
-        connectIfWanted()
+        connectIfNeeded()
     }
 
     func close() {
@@ -411,7 +411,7 @@ extension ClientTransport: HTTP2ConnectionDelegate {
         if connection.isDraining {
             draining.append(connection)
             state = .idle
-            connectIfWanted()
+            connectIfNeeded()
         } else {
             // The server's SETTINGS have arrived, so the connection works.
             failures = 0
@@ -435,7 +435,7 @@ extension ClientTransport: HTTP2ConnectionDelegate {
         if case .connected(let current) = state, current === connection {
             if connection.hasPeerSettings {
                 state = .idle
-                connectIfWanted()
+                connectIfNeeded()
             } else {
                 backOff()
             }

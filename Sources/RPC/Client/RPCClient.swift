@@ -1,5 +1,4 @@
 package import Essentials
-import HTTP2
 package import Logging
 package import NIOCore
 package import SwiftProtobuf
@@ -71,12 +70,12 @@ package final class RPCClient: Sendable {
     ///   - completion: called once, on the loop; if this method is called on the loop, never before it returns.
     @discardableResult
     package func unary(
-        _ path: String, _ pieces: [ByteBuffer], encoding: PayloadEncoding = .protobuf,
+        _ path: String, _ buffers: [ByteBuffer], encoding: PayloadEncoding = .protobuf,
         headers: [(String, String)] = [], timeout: Duration,
         completion: @escaping @Sendable (Result<ByteBuffer, Failure>) -> Void
     ) -> CallToken {
         let call = ClientCall(
-            path: path, pieces: pieces, encoding: encoding, headers: headers, timeout: timeout,
+            path: path, buffers: buffers, encoding: encoding, headers: headers, timeout: timeout,
             now: eventLoop.now, sink: .unary(completion))
         perform(.start(call))
         return CallToken { self.perform(.cancel(call)) }
@@ -101,9 +100,9 @@ package final class RPCClient: Sendable {
         } onCancel: {
             token.withLock { $0 }?.cancel()
         }
-        let answer = try result.get()
+        let response = try result.get()
         do {
-            return try Response(serializedBytes: ProtobufBytes(answer))
+            return try Response(serializedBytes: ProtobufBytes(response))
         } catch {
             throw Failure(
                 status: .internalError,
@@ -120,14 +119,14 @@ package final class RPCClient: Sendable {
     ///     returns them, so a slow reader applies backpressure to the server.
     ///   - onEnd: called once, with `nil` on success.
     package func serverStream(
-        _ path: String, _ pieces: [ByteBuffer], headers: [(String, String)] = [],
-        timeout: Duration? = nil, isDialogue: Bool = false,
+        _ path: String, _ buffers: [ByteBuffer], headers: [(String, String)] = [],
+        timeout: Duration? = nil, isBidirectional: Bool = false,
         onMessage: @escaping @Sendable (ByteBuffer) -> Void,
         onEnd: @escaping @Sendable (Failure?) -> Void
     ) -> ClientStream {
         let call = ClientCall(
-            path: path, pieces: pieces, encoding: .protobuf, headers: headers, timeout: timeout,
-            now: eventLoop.now, isDialogue: isDialogue,
+            path: path, buffers: buffers, encoding: .protobuf, headers: headers, timeout: timeout,
+            now: eventLoop.now, isBidirectional: isBidirectional,
             sink: .stream(onMessage: onMessage, onEnd: onEnd))
         perform(.start(call))
         return ClientStream(
@@ -212,7 +211,7 @@ package final class RPCClient: Sendable {
         case .start(let call): transport.start(call)
         case .cancel(let call): call.cancel()
         case .consume(let call, let count): call.consume(count)
-        case .send(let call, let pieces): call.send(pieces)
+        case .send(let call, let buffers): call.send(buffers)
         case .resetBackoff: transport.resetBackoff()
         case .confirmContact(let interval): transport.confirmContact(every: interval)
         case .abandon: transport.abandon()
@@ -255,5 +254,5 @@ package struct ClientStream: Sendable {
     package func consume(_ bytes: Int) { onConsume(bytes) }
 
     /// Sends another message, if the call is a bidirectional stream and still open.
-    package func send(_ pieces: [ByteBuffer]) { onSend(pieces) }
+    package func send(_ buffers: [ByteBuffer]) { onSend(buffers) }
 }

@@ -15,7 +15,7 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
     typealias OutboundIn = Never
     typealias OutboundOut = HTTPServerResponsePart
 
-    private enum Life {
+    private enum Lifecycle {
         case open
         /// The current request is the last.
         case ending
@@ -26,7 +26,7 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
 
     let server: ServerConnection
     private(set) var context: ChannelHandlerContext?
-    private var life = Life.open
+    private var lifecycle = Lifecycle.open
     /// Received request parts that have yet to be processed.
     private var parts = CircularBuffer<HTTPServerRequestPart>()
     private var exchange: HTTP1Exchange?
@@ -45,7 +45,7 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
     private static let partialHeadBytes = 128 << 10
 
     /// How long a client may take to read its last response before the socket is closed.
-    private static let patience = TimeAmount.seconds(1)
+    private static let lingerTimeout = TimeAmount.seconds(1)
 
     init(_ server: ServerConnection) {
         self.server = server
@@ -54,7 +54,7 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
     var limits: RPCLimits { server.limits }
 
     /// Whether there may be another request after the present one.
-    var staysOpen: Bool { life == .open }
+    var staysOpen: Bool { lifecycle == .open }
 
     // MARK: Channel events
 
@@ -75,7 +75,7 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard life != .closing, life != .ended else { return }
+        guard lifecycle != .closing, lifecycle != .ended else { return }
         hasReadPart = true
         parts.append(unwrapInboundIn(data))
         advance()
@@ -103,7 +103,7 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
 
     func read(context: ChannelHandlerContext) {
         isReadHeldBack = true
-        readAgain()
+        resumeReading()
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
@@ -115,18 +115,18 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        guard let error = error as? HTTPParserError, life == .open else {
+        guard let error = error as? HTTPParserError, lifecycle == .open else {
             return context.close(promise: nil)
         }
         if let exchange {
             // Garbage after a complete request does not prevent its response.
             guard exchange.isRequestComplete else { return context.close(promise: nil) }
-            life = .ending
+            lifecycle = .ending
             return
         }
         guard parts.isEmpty else {
             // An earlier request is still queued, and the client would take the error for its response.
-            life = .ending
+            lifecycle = .ending
             return
         }
         let isTooLong = error == .headerOverflow
@@ -146,16 +146,16 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
                         "content-length": "\(body.readableBytes)",
                     ])))
         write(.body(.byteBuffer(body)))
-        closeAfterAnswer()
+        closeAfterResponse()
     }
 
     private func end(_ reason: String) {
-        guard life != .ended else { return }
-        life = .ended
+        guard lifecycle != .ended else { return }
+        lifecycle = .ended
         parts.removeAll()
         let exchange = exchange
         self.exchange = nil
-        exchange?.isLeftByPeer = true
+        exchange?.isClosedByPeer = true
         exchange?.release()?.cancel()
         server.ended(reason)
     }
@@ -175,7 +175,7 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
         if parts.isEmpty, waitingBytes > 0 { countWaiting(isHeadPartial: false) }
         // One flush for all responses that were ready.
         context?.flush()
-        readAgain()
+        resumeReading()
     }
 
     private func take(_ part: HTTPServerRequestPart) {
@@ -200,22 +200,22 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     /// Completes the current response, and continues with the next request.
-    func answered(_ exchange: HTTP1Exchange) {
+    func completeResponse(_ exchange: HTTP1Exchange) {
         guard self.exchange === exchange else { return }
         self.exchange = nil
         _ = exchange.release()
-        guard exchange.keepsConnection, life == .open else { return closeAfterAnswer() }
+        guard exchange.keepsConnection, lifecycle == .open else { return closeAfterResponse() }
         write(.end(nil))
         advance()
     }
 
     /// Resumes a deferred read, unless input is backed up.
-    private func readAgain() {
+    private func resumeReading() {
         guard isReadHeldBack else { return }
         let isWaiting =
             exchange?.isRequestComplete == true || !parts.isEmpty
             || unconsumedBytes > limits.streamWindow
-        guard !isWaiting || life == .closing else { return }
+        guard !isWaiting || lifecycle == .closing else { return }
         isReadHeldBack = false
         context?.read()
     }
@@ -233,23 +233,23 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
     /// Closes the connection shortly after the response is sent.
     ///
     /// Closing at once with unread input would send a TCP reset, which can overtake the response.
-    private func closeAfterAnswer() {
-        guard let context, life != .ended else { return }
-        life = .closing
+    private func closeAfterResponse() {
+        guard let context, lifecycle != .ended else { return }
+        lifecycle = .closing
         parts.removeAll()
         let channel = context.channel
         let isSent = context.eventLoop.makePromise(of: Void.self)
         isSent.futureResult.whenComplete { _ in
             channel.close(mode: .output, promise: nil)
-            channel.eventLoop.scheduleTask(in: Self.patience) { channel.close(promise: nil) }
+            channel.eventLoop.scheduleTask(in: Self.lingerTimeout) { channel.close(promise: nil) }
         }
         write(.end(nil), promise: isSent)
         context.flush()
-        readAgain()
+        resumeReading()
     }
 }
 
-extension HTTP1Connection: CallCarrier {
+extension HTTP1Connection: CallTransport {
     var calls: [ServerCall] { (exchange?.call).map { [$0] } ?? [] }
     var isBusy: Bool { exchange != nil }
 
@@ -267,21 +267,21 @@ extension HTTP1Connection: CallCarrier {
 
     func consume(_ count: Int) {
         unconsumedBytes -= count
-        readAgain()
+        resumeReading()
     }
 
     func shutDownGracefully() {
-        switch life {
+        switch lifecycle {
         case .open, .ending:
             if exchange == nil {
                 context?.close(promise: nil)
             } else {
-                life = .ending
+                lifecycle = .ending
             }
         case .closing:
             // A client that never reads its last response would otherwise keep the connection forever.
             guard let channel = context?.channel else { return }
-            channel.eventLoop.scheduleTask(in: Self.patience) { channel.close(promise: nil) }
+            channel.eventLoop.scheduleTask(in: Self.lingerTimeout) { channel.close(promise: nil) }
         case .ended: break
         }
     }

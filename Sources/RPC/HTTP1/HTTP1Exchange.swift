@@ -13,8 +13,8 @@ final class HTTP1Exchange: CallStream {
     /// `nil` once the exchange is complete.
     private(set) var call: ServerCall?
     var isRequestComplete: Bool
-    var isLeftByPeer = false
-    private(set) var isAnswered = false
+    var isClosedByPeer = false
+    private(set) var isResponseComplete = false
     /// Whether the client may send another request on the same connection.
     private(set) var keepsConnection: Bool
     /// The bytes not yet written to the socket.
@@ -22,14 +22,14 @@ final class HTTP1Exchange: CallStream {
 
     private let version: HTTPVersion
     /// Whether the client supports chunked responses.
-    private var takesChunks: Bool { version.major == 1 && version.minor >= 1 }
+    private var supportsChunking: Bool { version.major == 1 && version.minor >= 1 }
     private var connection: HTTP1Connection?
     private var head: HTTPResponseHead?
     private var isHeadWritten = false
     /// Output that waits for the end of the event loop iteration, or of the response.
-    private var pieces: [ByteBuffer] = []
-    private var owners: [MemoryBudget.Share] = []
-    private var isFlushPlanned = false
+    private var pendingBuffers: [ByteBuffer] = []
+    private var owners: [MemoryBudget.Reservation] = []
+    private var isFlushScheduled = false
 
     /// The buffered size at which a response is flushed at once.
     private static let maxWaitingBytes = 64 << 10
@@ -75,20 +75,20 @@ final class HTTP1Exchange: CallStream {
     }
 
     func send(head: UInt64, headCount: Int, _ buffers: [ByteBuffer], holding owner: AnyObject?) {
-        guard !isAnswered, let connection else { return }
+        guard !isResponseComplete, let connection else { return }
         if headCount > 0 {
             let prefix = withUnsafeBytes(of: head.littleEndian) { Array($0.prefix(headCount)) }
             add(ByteBuffer(bytes: prefix))
         }
         for buffer in buffers where buffer.readableBytes > 0 { add(buffer) }
-        if let owner = owner as? MemoryBudget.Share { owners.append(owner) }
-        if pieces.reduce(0, { $0 + $1.readableBytes }) >= Self.maxWaitingBytes {
+        if let owner = owner as? MemoryBudget.Reservation { owners.append(owner) }
+        if pendingBuffers.reduce(0, { $0 + $1.readableBytes }) >= Self.maxWaitingBytes {
             write()
             connection.context?.flush()
-        } else if !isFlushPlanned, let loop = connection.context?.eventLoop {
-            isFlushPlanned = true
+        } else if !isFlushScheduled, let loop = connection.context?.eventLoop {
+            isFlushScheduled = true
             loop.assumeIsolated().execute {
-                self.isFlushPlanned = false
+                self.isFlushScheduled = false
                 self.write()
                 self.connection?.context?.flush()
             }
@@ -96,18 +96,18 @@ final class HTTP1Exchange: CallStream {
     }
 
     private func add(_ piece: ByteBuffer) {
-        pieces.append(piece)
+        pendingBuffers.append(piece)
         queuedBytes += piece.readableBytes
     }
 
     func finish(trailers: HTTP2Headers?) {
-        guard !isAnswered else { return }
-        isAnswered = true
+        guard !isResponseComplete else { return }
+        isResponseComplete = true
         if !isHeadWritten, head?.headers.contains(name: "content-length") == false {
             head?.headers.add(name: "content-length", value: "\(queuedBytes)")
         }
         write()
-        connection?.answered(self)
+        connection?.completeResponse(self)
     }
 
     /// Closes the connection, because HTTP/1.1 cannot reset a single request.
@@ -138,25 +138,27 @@ final class HTTP1Exchange: CallStream {
             // request would have to finish that before the next one.
             keepsConnection =
                 keepsConnection && connection.staysOpen && isRequestComplete
-                && (hasLength || takesChunks)
+                && (hasLength || supportsChunking)
             if !keepsConnection {
                 head.headers.add(name: "connection", value: "close")
-            } else if !takesChunks {
+            } else if !supportsChunking {
                 head.headers.add(name: "connection", value: "keep-alive")
             }
             connection.write(.head(head))
         }
-        guard !pieces.isEmpty, let loop = connection.context?.eventLoop else { return }
-        let count = pieces.reduce(0) { $0 + $1.readableBytes }
-        for piece in pieces.dropLast() { connection.write(.body(.byteBuffer(piece))) }
+        guard !pendingBuffers.isEmpty, let loop = connection.context?.eventLoop else { return }
+        let count = pendingBuffers.reduce(0) { $0 + $1.readableBytes }
+        for piece in pendingBuffers.dropLast() { connection.write(.body(.byteBuffer(piece))) }
         let isSent = loop.makePromise(of: Void.self)
         // Weak, because the request's header fields are no longer charged once the response is complete.
         isSent.futureResult.assumeIsolated().whenComplete { [weak self] _ in
             self?.queuedBytes -= count
         }
         for owner in owners { connection.server.unsent.hold(owner) }
-        if let last = pieces.last { connection.write(.body(.byteBuffer(last)), promise: isSent) }
-        pieces = []
+        if let last = pendingBuffers.last {
+            connection.write(.body(.byteBuffer(last)), promise: isSent)
+        }
+        pendingBuffers = []
         owners = []
     }
 }

@@ -10,7 +10,7 @@ package final class CallLog: Sendable {
         var number: Int64 = 0
         var lines = 0
         /// The number of lines suppressed since the last logged one.
-        var unlogged = 0
+        var suppressed = 0
     }
 
     private static let linesPerSecond = 10
@@ -34,7 +34,7 @@ package final class CallLog: Sendable {
         nanoseconds > slowNanoseconds.load(ordering: .relaxed)
     }
 
-    package func wasSlow(
+    package func logSlowCall(
         _ method: String, nanoseconds: Int64, caller: Caller, trace: TraceContext?
     ) {
         write(
@@ -73,22 +73,22 @@ package final class CallLog: Sendable {
 
     private func write(_ level: Logger.Level, _ text: Logger.Message, _ metadata: Logger.Metadata) {
         let now = SystemClock.now.nanoseconds / 1_000_000_000
-        let unlogged = second.withLock { second -> Int? in
+        let suppressed = second.withLock { second -> Int? in
             if second.number != now {
                 second.number = now
                 second.lines = 0
             }
             guard second.lines < Self.linesPerSecond else {
-                second.unlogged += 1
+                second.suppressed += 1
                 return nil
             }
             second.lines += 1
-            defer { second.unlogged = 0 }
-            return second.unlogged
+            defer { second.suppressed = 0 }
+            return second.suppressed
         }
-        guard let unlogged else { return }
+        guard let suppressed else { return }
         var metadata = metadata
-        if unlogged > 0 { metadata["suppressed"] = "\(unlogged)" }
+        if suppressed > 0 { metadata["suppressed"] = "\(suppressed)" }
         logger.log(level: level, text, metadata: metadata)
     }
 }

@@ -54,7 +54,7 @@ package struct Router: Sendable {
         routes = routes.mapValues { route in
             Route(
                 path: route.path, number: route.number, isPage: route.isPage,
-                isStreaming: route.isStreaming, isDialogue: route.isDialogue,
+                isStreaming: route.isStreaming, isBidirectional: route.isBidirectional,
                 maxRequestBytes: route.maxRequestBytes,
                 handler: wrap(route.path, route.isStreaming, route.handler))
         }
@@ -75,13 +75,13 @@ package struct Router: Sendable {
     ///
     /// The handler gets the first message as the call's request; later ones go to `onMessage`. The call ends when the
     /// caller has sent its last message.
-    package mutating func registerDialogue(
+    package mutating func registerBidirectional(
         _ path: String, maxRequestBytes: Int = .max,
         _ handler: @escaping @Sendable (ServerCall) -> Void
     ) {
         add(
             Route(
-                path: path, number: number(for: path), isStreaming: true, isDialogue: true,
+                path: path, number: number(for: path), isStreaming: true, isBidirectional: true,
                 maxRequestBytes: maxRequestBytes, handler: handler))
     }
 
@@ -125,8 +125,8 @@ extension Result where Failure == any Error {
 extension ServerCall {
     fileprivate func end(with result: Result<ByteBuffer, any Error>) {
         switch result {
-        case .success(let answer):
-            respond(encoded: answer)
+        case .success(let response):
+            respond(encoded: response)
         case .failure(let error as Failure):
             fail(error)
         case .failure(let error):
@@ -165,14 +165,14 @@ final class Route: Sendable {
     let isPage: Bool
     let isStreaming: Bool
     /// Whether the request is a stream of messages too.
-    let isDialogue: Bool
+    let isBidirectional: Bool
     let maxRequestBytes: Int
     let handler: @Sendable (ServerCall) -> Void
     fileprivate let bytes: [UInt8]
 
     init(
         path: String, number: Int, isPage: Bool = false, isStreaming: Bool = false,
-        isDialogue: Bool = false, maxRequestBytes: Int,
+        isBidirectional: Bool = false, maxRequestBytes: Int,
         handler: @escaping @Sendable (ServerCall) -> Void
     ) {
         self.path = path
@@ -180,7 +180,7 @@ final class Route: Sendable {
         self.isPage = isPage
         self.maxRequestBytes = maxRequestBytes
         self.isStreaming = isStreaming
-        self.isDialogue = isDialogue
+        self.isBidirectional = isBidirectional
         self.handler = handler
         bytes = Array(path.utf8)
     }

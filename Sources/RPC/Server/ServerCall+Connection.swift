@@ -1,5 +1,4 @@
 import Essentials
-import HTTP2
 import NIOCore
 
 extension ServerCall {
@@ -7,7 +6,7 @@ extension ServerCall {
     package var connectionID: ObjectIdentifier { connection.caller.connection }
 
     /// Whether the peer reset the call or closed its connection, as opposed to timing out; read it in `onCancel`.
-    package var wasLeftByPeer: Bool { stream.isLeftByPeer }
+    package var wasClosedByPeer: Bool { stream.isClosedByPeer }
 
     /// Whether the whole connection has closed; valid one event loop iteration after `onCancel`.
     package var hasLostConnection: Bool { connection.hasEnded }

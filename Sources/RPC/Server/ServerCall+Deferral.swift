@@ -23,9 +23,9 @@ extension ServerCall {
             connection.deferredCalls < Self.maxDeferredCalls
         else { return fail(failure) }
         // A call that stays open counts as admitted, so never defer one that a user could not make, such as a node's.
-        let user = caller.known(as: caller.principal, by: .token(end: .max))
+        let user = caller.authenticated(as: caller.principal, by: .token(end: .max))
         do throws(Failure) {
-            try connection.callers?.admit(user, to: path)
+            try connection.authenticator?.admit(user, to: path)
         } catch {
             return fail(error)
         }

@@ -61,7 +61,7 @@ extension ServerCall {
         held.body += bytes
         if held.progress == nil, held.body > Self.largeBodyBytes, pool == .requests {
             held.progress = (eventLoop.now, receivedBytes)
-            connection.watchBodies()
+            connection.scheduleBodyCheck()
         }
         return true
     }
@@ -107,9 +107,10 @@ extension ServerCall {
 
     /// Returns a reservation that covers a message until it is sent; `taken` is the grant made before its records were
     /// read.
-    func share(for pieces: [ByteBuffer], _ taken: MemoryBudget.Share? = nil) -> MemoryBudget.Share?
+    func share(for buffers: [ByteBuffer], _ taken: MemoryBudget.Reservation? = nil) -> MemoryBudget
+        .Reservation?
     {
-        let bytes = pieces.reduce(Self.messageOverheadBytes) { $0 + $1.readableBytes }
+        let bytes = buffers.reduce(Self.messageOverheadBytes) { $0 + $1.readableBytes }
         if let taken {
             // Records that were converted may have grown.
             if bytes > taken.byteCount { taken.resize(to: bytes) }

@@ -14,7 +14,7 @@ extension ServerCall {
         } else {
             do throws(Failure) {
                 caller = try connection.identify(head)
-                try connection.callers?.admit(caller, to: path)
+                try connection.authenticator?.admit(caller, to: path)
             } catch {
                 failOrDefer(error, head)
             }
@@ -124,7 +124,7 @@ extension ServerCall {
         let size = request.readableBytes + bytes.count
         if isGRPC {
             do throws(MessageFraming.Failure) {
-                if isDialogue {
+                if isBidirectional {
                     try receiveMessages(bytes, limit: limit)
                 } else {
                     try receiveFramed(bytes, limit: limit)
@@ -186,7 +186,7 @@ extension ServerCall {
 
     func receivedEnd() {
         if let deferred { return deferred.isComplete = true }
-        if phase == .open, isDialogue {
+        if phase == .open, isBidirectional {
             let onCancel = onCancel
             finish()
             onCancel?()

@@ -32,8 +32,8 @@ extension ServerConnection {
         eventLoop.scheduleTask(deadline: eventLoop.nextRevocationCheck) { [weak self] in
             guard let self else { return }
             self.isRevocationCheckScheduled = false
-            for call in self.carrier?.calls ?? [] where !call.isClosed && call.caller.grants != nil
-            {
+            for call in self.transport?.calls ?? []
+            where !call.isClosed && call.caller.grants != nil {
                 if !call.endIfRevoked() { self.scheduleRevocationCheck() }
             }
         }

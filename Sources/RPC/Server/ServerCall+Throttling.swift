@@ -18,7 +18,7 @@ extension ServerCall {
         let timer = eventLoop.assumeIsolated().scheduleTask(deadline: start) { [start] in
             if self.connection.lastHeldStart == start { self.connection.lastHeldStart = nil }
             guard !self.isClosed, !self.endIfRevoked() else { return }
-            self.beginning = start
+            self.startTime = start
             self.onCancel = nil
             handler(self)
         }

@@ -45,7 +45,7 @@ package final class ServerCall: @unchecked Sendable {
     /// Rewrites the leader hint of a failure to the address at which this caller reaches the leader.
     package var locateLeader: ((CurrentLeader) -> CurrentLeader?)?
     /// The value of the response header that says which quota throttled the call, and for how long.
-    package var throttleNote: String?
+    package var throttleDescription: String?
     /// Whether the call ended because its credential or a permission was revoked; to be read in `onCancel`.
     package internal(set) var wasRevoked = false
     /// Called once with the response of a unary call, or its failure; with `nil` if the caller is gone before either.
@@ -69,10 +69,10 @@ package final class ServerCall: @unchecked Sendable {
     /// The length of the body, if the header fields announce it.
     let contentLength: Int?
     /// `receivedBytes` at the connection's last stall check.
-    var bytesAtLastLook: Int?
+    var bytesAtLastCheck: Int?
     /// Ends a `pause`.
     var resumption: Scheduled<Void>?
-    var beginning: NIODeadline
+    var startTime: NIODeadline
     /// The time spent in a long poll, such as for new records, which is excluded from the measured latency.
     package var idleTime = Duration.zero
 
@@ -86,7 +86,7 @@ package final class ServerCall: @unchecked Sendable {
         trace = head.trace
         contentLength = head.contentLength
         let now = connection.eventLoop.now
-        beginning = now
+        startTime = now
         deadline = head.timeout.map { now + TimeAmount($0) }
         if let route, route.isStreaming { connection.meter.streamBegan(route.number) }
     }
@@ -98,10 +98,10 @@ package final class ServerCall: @unchecked Sendable {
     private var methodName: String { route.map { String($0.path.dropFirst()) } ?? "unknown" }
 
     /// Whether the caller may send any number of messages.
-    var isDialogue: Bool { isGRPC && route?.isDialogue == true }
+    var isBidirectional: Bool { isGRPC && route?.isBidirectional == true }
 
     /// More of the request may come.
-    var isReceiving: Bool { phase == .receiving || phase == .open && isDialogue }
+    var isReceiving: Bool { phase == .receiving || phase == .open && isBidirectional }
 
     /// Reads the request.
     ///
@@ -115,13 +115,13 @@ package final class ServerCall: @unchecked Sendable {
     /// Completes the call with one message, whose `buffers` are sent without being joined.
     ///
     /// - Parameter owner: retained until the buffers are written to the socket or dropped.
-    package func respond(_ pieces: [ByteBuffer], holding owner: MemoryBudget.Share? = nil) {
+    package func respond(_ buffers: [ByteBuffer], holding owner: MemoryBudget.Reservation? = nil) {
         eventLoop.preconditionInEventLoop()
         // X7: nothing is delivered after a revocation, so every response path checks first.
         guard !isClosed, !endIfRevoked(isResponding: true) else { return }
-        onOutcome.take()?(.success(pieces))
+        onOutcome.take()?(.success(buffers))
         var owner = owner
-        let size = owner == nil ? pieces.reduce(0) { $0 + $1.readableBytes } : 0
+        let size = owner == nil ? buffers.reduce(0) { $0 + $1.readableBytes } : 0
         if size > MemoryBudget.maxUnreservedBytes, pool != .nodes {
             owner = connection.memory.reserve(response: size)
             // This code tells the client to retry, and that the request may have taken effect.
@@ -134,11 +134,12 @@ package final class ServerCall: @unchecked Sendable {
             }
         }
         if isGRPC {
-            sendMessage(pieces, holding: owner)
-            finishWell()
+            sendMessage(buffers, holding: owner)
+            finishSuccessfully()
         } else {
-            beginMessage(pieces, encoding == .json ? Answers.json : Answers.protobuf)
-            stream.send(pieces, holding: share(for: pieces, owner))
+            beginMessage(
+                buffers, encoding == .json ? ResponseConstants.json : ResponseConstants.protobuf)
+            stream.send(buffers, holding: share(for: buffers, owner))
             stream.finish()
             close()
         }
@@ -155,7 +156,9 @@ package final class ServerCall: @unchecked Sendable {
     }
 
     /// Completes the call with a message that is already in the request's encoding.
-    package func respond(encoded message: ByteBuffer, holding owner: MemoryBudget.Share? = nil) {
+    package func respond(
+        encoded message: ByteBuffer, holding owner: MemoryBudget.Reservation? = nil
+    ) {
         var body = message
         // A trailing newline puts a terminal's prompt on its own line.
         if encoding == .json { body.writeInteger(UInt8(ascii: "\n")) }
@@ -201,7 +204,7 @@ package final class ServerCall: @unchecked Sendable {
         onOutcome.take()?(.failure(error))
         var error = error
         if let locateLeader { error.currentLeader = error.currentLeader.flatMap(locateLeader) }
-        connection.meter.failed(route?.number ?? 0, error.code?.name ?? error.status.name)
+        connection.meter.recordError(route?.number ?? 0, error.code?.name ?? error.status.name)
         connection.log.failed(methodName, error, caller: caller, trace: trace)
         if isGRPC {
             if stream.hasSentHeaders {
@@ -209,13 +212,13 @@ package final class ServerCall: @unchecked Sendable {
                 error.addTrailers(to: &trailers)
                 stream.finish(trailers: trailers)
             } else {
-                var headers = Answers.grpc
+                var headers = ResponseConstants.grpc
                 error.addTrailers(to: &headers)
                 stream.sendHeaders(headers, endStream: true)
             }
         } else if stream.hasSentHeaders {
-            let pieces = [Answers.errorStart, error.json, Answers.errorEnd]
-            stream.send(pieces, holding: share(for: pieces))
+            let buffers = [ResponseConstants.errorStart, error.json, ResponseConstants.errorEnd]
+            stream.send(buffers, holding: share(for: buffers))
             stream.finish()
         } else {
             var headers = HTTP2Headers()
@@ -233,8 +236,8 @@ package final class ServerCall: @unchecked Sendable {
                 headers.add("allow", route?.isPage == true ? "GET, HEAD" : "POST")
             }
             stream.sendHeaders(headers)
-            let pieces = [error.json, Answers.lineEnd]
-            stream.send(pieces, holding: share(for: pieces))
+            let buffers = [error.json, ResponseConstants.lineEnd]
+            stream.send(buffers, holding: share(for: buffers))
             stream.finish()
         }
         close()
@@ -245,10 +248,10 @@ package final class ServerCall: @unchecked Sendable {
     /// Queues one message made of `buffers`; in JSON it becomes one line, and must not contain a newline.
     ///
     /// - Parameter owner: retained until the buffers are written to the socket or dropped.
-    package func send(_ pieces: [ByteBuffer], holding owner: MemoryBudget.Share? = nil) {
+    package func send(_ buffers: [ByteBuffer], holding owner: MemoryBudget.Reservation? = nil) {
         eventLoop.preconditionInEventLoop()
         guard !isClosed, !endIfRevoked() else { return }
-        sendMessage(pieces, holding: owner)
+        sendMessage(buffers, holding: owner)
     }
 
     /// Queues `message` in the request's encoding; fails the call if encoding fails.
@@ -262,26 +265,26 @@ package final class ServerCall: @unchecked Sendable {
     }
 
     /// Counts a message, and sends the header fields if it is the first.
-    private func beginMessage(_ pieces: [ByteBuffer], _ headers: HTTP2Headers) {
-        onSend?(pieces.reduce(0) { $0 + $1.readableBytes })
-        guard let note = throttleNote.take() else { return stream.sendHeaders(headers) }
+    private func beginMessage(_ buffers: [ByteBuffer], _ headers: HTTP2Headers) {
+        onSend?(buffers.reduce(0) { $0 + $1.readableBytes })
+        guard let note = throttleDescription.take() else { return stream.sendHeaders(headers) }
         var headers = headers
         headers.add(CallCredentials.throttleHeader, PercentCoding.encode(note), isIndexed: false)
         stream.sendHeaders(headers)
     }
 
-    private func sendMessage(_ pieces: [ByteBuffer], holding owner: MemoryBudget.Share?) {
-        let owner = share(for: pieces, owner)
+    private func sendMessage(_ buffers: [ByteBuffer], holding owner: MemoryBudget.Reservation?) {
+        let owner = share(for: buffers, owner)
         guard isGRPC else {
-            beginMessage(pieces, Answers.jsonLines)
-            stream.send(pieces + [Answers.lineEnd], holding: owner)
+            beginMessage(buffers, ResponseConstants.jsonLines)
+            stream.send(buffers + [ResponseConstants.lineEnd], holding: owner)
             return
         }
-        beginMessage(pieces, Answers.grpc)
-        let count = pieces.reduce(0) { $0 + $1.readableBytes }
+        beginMessage(buffers, ResponseConstants.grpc)
+        let count = buffers.reduce(0) { $0 + $1.readableBytes }
         stream.send(
             head: MessageFraming.prefix(count: count), headCount: MessageFraming.prefixBytes,
-            pieces, holding: owner)
+            buffers, holding: owner)
     }
 
     /// Whether the bytes queued and not yet sent are below the limit; `send` works above it too.
@@ -294,12 +297,12 @@ package final class ServerCall: @unchecked Sendable {
     package func finish() {
         eventLoop.preconditionInEventLoop()
         guard !isClosed else { return }
-        finishWell()
+        finishSuccessfully()
     }
 
-    private func finishWell() {
-        stream.sendHeaders(isGRPC ? Answers.grpc : Answers.jsonLines)
-        stream.finish(trailers: isGRPC ? Answers.okTrailers : nil)
+    private func finishSuccessfully() {
+        stream.sendHeaders(isGRPC ? ResponseConstants.grpc : ResponseConstants.jsonLines)
+        stream.finish(trailers: isGRPC ? ResponseConstants.okTrailers : nil)
         close()
     }
 
@@ -312,10 +315,10 @@ package final class ServerCall: @unchecked Sendable {
         if let route, route.isStreaming {
             connection.meter.streamEnded(route.number)
         } else {
-            let time = (eventLoop.now - beginning).nanoseconds - idleTime.nanoseconds
-            connection.meter.ended(route?.number ?? 0, nanoseconds: time)
+            let time = (eventLoop.now - startTime).nanoseconds - idleTime.nanoseconds
+            connection.meter.recordCompletion(route?.number ?? 0, nanoseconds: time)
             if connection.log.isSlow(nanoseconds: time) {
-                connection.log.wasSlow(
+                connection.log.logSlowCall(
                     methodName, nanoseconds: time, caller: caller, trace: trace)
             }
         }
@@ -352,7 +355,7 @@ extension ServerCall: Expiring {
 }
 
 /// Constant response headers and delimiters.
-enum Answers {
+enum ResponseConstants {
     static let grpc = HTTP2Headers([":status": "200", "content-type": "application/grpc+proto"])
     static let json = HTTP2Headers([":status": "200", "content-type": "application/json"])
     static let jsonLines = HTTP2Headers([

@@ -13,18 +13,18 @@ import Telemetry
 ///
 /// `@unchecked Sendable`: all state is confined to `eventLoop`.
 final class ServerConnection: @unchecked Sendable {
-    private enum Life {
+    private enum Lifecycle {
         case starting
-        case running(any CallCarrier)
+        case running(any CallTransport)
         case ended
     }
 
     let limits: RPCLimits
     let eventLoop: any EventLoop
     let caller: Caller
-    let callers: (any CallerCheck)?
+    let authenticator: (any CallAuthenticator)?
     /// The last valid `authorization` header, and the caller that it authenticated.
-    private var signedIn: (header: String, caller: Caller)?
+    private var lastAuthentication: (header: String, caller: Caller)?
     /// The number of calls whose authentication is deferred.
     var deferredCalls = 0
     /// The start time of the last throttled call that keeps its order.
@@ -38,13 +38,13 @@ final class ServerConnection: @unchecked Sendable {
     let unsent: UnsentBytesHandler
     private var isAuthenticated = false
     private var isProtected = false
-    private var arrivalWatch: Scheduled<Void>?
-    private var bodyWatch: Scheduled<Void>?
+    private var arrivalCheck: Scheduled<Void>?
+    private var bodyCheck: Scheduled<Void>?
     private let logger: Logger
     let meter: CallMeter
     let log: CallLog
     private let deadlines: DeadlineQueue
-    private var life = Life.starting
+    private var lifecycle = Lifecycle.starting
     /// The bytes of complete requests whose calls have not ended.
     private var completeBytes = 0
     /// Received bytes whose flow-control window has not been returned.
@@ -56,10 +56,10 @@ final class ServerConnection: @unchecked Sendable {
 
     init(
         routes: RouteTable, nodeRoutes: Set<Int>, limits: RPCLimits, meter: CallMeter,
-        log: CallLog, callers: (any CallerCheck)?, port: PortConnection, logger: Logger
+        log: CallLog, authenticator: (any CallAuthenticator)?, port: PortConnection, logger: Logger
     ) {
         self.log = log
-        self.callers = callers
+        self.authenticator = authenticator
         self.meter = meter
         self.nodeRoutes = nodeRoutes
         self.routes = routes
@@ -74,12 +74,12 @@ final class ServerConnection: @unchecked Sendable {
         classify(caller)
     }
 
-    var carrier: (any CallCarrier)? {
-        if case .running(let connection) = life { connection } else { nil }
+    var transport: (any CallTransport)? {
+        if case .running(let connection) = lifecycle { connection } else { nil }
     }
 
     var hasEnded: Bool {
-        if case .ended = life { true } else { false }
+        if case .ended = lifecycle { true } else { false }
     }
 
     func changeSilenceLimit(of call: ServerCall, to limit: Duration?) {
@@ -89,20 +89,20 @@ final class ServerConnection: @unchecked Sendable {
         }
         call.silenceLimit = limit
         if let limit { silenceLimits[limit, default: 0] += 1 }
-        carrier?.limitSilence(to: silenceLimits.keys.min())
+        transport?.limitSilence(to: silenceLimits.keys.min())
     }
 
     /// Authenticates the caller of a request.
     func identify(_ head: RequestHead) throws(Failure) -> Caller {
         var caller = caller
-        if let callers, let header = head.authorization {
-            if let signedIn, signedIn.header.hasSameBytes(as: header),
-                callers.isCurrent(signedIn.caller)
+        if let authenticator, let header = head.authorization {
+            if let lastAuthentication, lastAuthentication.header.hasSameBytes(as: header),
+                authenticator.isCurrent(lastAuthentication.caller)
             {
-                caller = signedIn.caller
+                caller = lastAuthentication.caller
             } else {
-                caller = try callers.identify(caller, authorization: header)
-                signedIn = (header, caller)
+                caller = try authenticator.identify(caller, authorization: header)
+                lastAuthentication = (header, caller)
             }
         }
         classify(caller)
@@ -118,7 +118,7 @@ final class ServerConnection: @unchecked Sendable {
             (isProtected, isAuthenticated) = (true, true)
             memory.protect()
             port?.markAsNode()
-        } else if !isAuthenticated, callers?.isUnauthenticated(caller) != true {
+        } else if !isAuthenticated, authenticator?.isUnauthenticated(caller) != true {
             isAuthenticated = true
             memory.authenticate()
         }
@@ -142,7 +142,7 @@ final class ServerConnection: @unchecked Sendable {
         else { return }
         let count = withheldBytes
         withheldBytes = 0
-        carrier?.consume(count)
+        transport?.consume(count)
     }
 
     func closed(_ call: ServerCall) {
@@ -152,7 +152,7 @@ final class ServerConnection: @unchecked Sendable {
 
     // MARK: Transport events
 
-    func started(_ carrier: any CallCarrier) { life = .running(carrier) }
+    func started(_ transport: any CallTransport) { lifecycle = .running(transport) }
 
     func begin(on stream: any CallStream) {
         let head = RequestHead(stream.headers, routes: routes)
@@ -171,32 +171,32 @@ final class ServerConnection: @unchecked Sendable {
             return eventLoop.execute { port.channel.close(promise: nil) }
         }
         guard call.admitHead() else { return stream.refuse(call) }
-        watchArrivals()
+        scheduleArrivalCheck()
     }
 
     /// Checks each large incoming message for a stall by its own progress, which other calls cannot make up for.
-    func watchBodies() {
-        guard bodyWatch == nil, !hasEnded else { return }
-        bodyWatch = eventLoop.scheduleTask(in: .seconds(1)) { [self] in
-            bodyWatch = nil
-            let calls = carrier?.calls ?? []
+    func scheduleBodyCheck() {
+        guard bodyCheck == nil, !hasEnded else { return }
+        bodyCheck = eventLoop.scheduleTask(in: .seconds(1)) { [self] in
+            bodyCheck = nil
+            let calls = transport?.calls ?? []
             // Long polls are no excuse: a client could use them to have its own window withheld.
             let isExcused = withheldBytes > 0 && calls.contains { $0.held.isWrite && !$0.isClosed }
             for call in calls where call.held.progress != nil {
                 call.failIfStalled(isExcused: isExcused)
-                watchBodies()
+                scheduleBodyCheck()
             }
         }
     }
 
     /// Fails requests that have stopped arriving, which would otherwise hold their memory and connection forever.
-    private func watchArrivals() {
-        guard arrivalWatch == nil, !hasEnded else { return }
-        arrivalWatch = eventLoop.scheduleTask(in: TimeAmount(limits.maxRequestPause)) { [self] in
-            arrivalWatch = nil
-            for call in carrier?.calls ?? [] where call.phase == .receiving {
+    private func scheduleArrivalCheck() {
+        guard arrivalCheck == nil, !hasEnded else { return }
+        arrivalCheck = eventLoop.scheduleTask(in: TimeAmount(limits.maxRequestPause)) { [self] in
+            arrivalCheck = nil
+            for call in transport?.calls ?? [] where call.phase == .receiving {
                 // A client whose window is withheld is not stalled.
-                if let before = call.bytesAtLastLook, call.receivedBytes < before + 1024,
+                if let before = call.bytesAtLastCheck, call.receivedBytes < before + 1024,
                     withheldBytes == 0
                 {
                     call.fail(
@@ -204,8 +204,8 @@ final class ServerConnection: @unchecked Sendable {
                     )
                     call.stream.reset(.cancel)
                 } else {
-                    call.bytesAtLastLook = withheldBytes == 0 ? call.receivedBytes : nil
-                    watchArrivals()
+                    call.bytesAtLastCheck = withheldBytes == 0 ? call.receivedBytes : nil
+                    scheduleArrivalCheck()
                 }
             }
         }
@@ -213,10 +213,10 @@ final class ServerConnection: @unchecked Sendable {
 
     /// - Parameter reason: `nil` if this end closed the connection.
     func ended(_ reason: String?) {
-        life = .ended
+        lifecycle = .ended
         deadlines.cancelAll()
-        arrivalWatch?.cancel()
-        bodyWatch?.cancel()
+        arrivalCheck?.cancel()
+        bodyCheck?.cancel()
         port = nil
         let handlers = endHandlers
         endHandlers = []
@@ -228,13 +228,13 @@ final class ServerConnection: @unchecked Sendable {
 }
 
 extension ServerConnection: ServedConnection {
-    var isBusy: Bool { carrier?.isBusy ?? false }
+    var isBusy: Bool { transport?.isBusy ?? false }
 
-    var requestMark: Int { carrier?.callMark ?? 0 }
+    var requestMark: Int { transport?.callMark ?? 0 }
 
-    func shutDownGracefully() { carrier?.shutDownGracefully() }
+    func shutDownGracefully() { transport?.shutDownGracefully() }
 
-    func renew() { if carrier is HTTP2Connection { shutDownGracefully() } }
+    func renew() { if transport is HTTP2Connection { shutDownGracefully() } }
 }
 
 extension ServerConnection: HTTP2ConnectionDelegate {

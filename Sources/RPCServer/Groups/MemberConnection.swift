@@ -26,7 +26,7 @@ final class MemberConnection: @unchecked Sendable {
     private var memberID = ""
     private var hasHadPartitions = false
     private var coordinator = Coordinator.none
-    private var hasAnswered = false
+    private var hasSentEvent = false
     private var sessionTimeout = Duration.zero
 
     /// Larger than the record read-ahead plus any assignment.
@@ -54,7 +54,7 @@ final class MemberConnection: @unchecked Sendable {
     func join(_ request: MemberHeartbeat, releasesAtOnce: Bool, at partition: GroupPartition) {
         begin()
         let stream = partition.join(
-            request, of: call.origin.principal, releasesAtOnce: releasesAtOnce
+            request, of: call.origin.principal, revokesImmediately: releasesAtOnce
         ) { event in
             self.eventLoop.runNow {
                 if case .ended(let reason) = event { return self.fail(reason) }
@@ -62,7 +62,7 @@ final class MemberConnection: @unchecked Sendable {
                 else {
                     return
                 }
-                self.take(event)
+                self.handle(event)
             }
         }
         attach(.here(partition, stream))
@@ -74,7 +74,7 @@ final class MemberConnection: @unchecked Sendable {
         let stream = try peers.join(request, at: broker, for: call) { event, size in
             self.eventLoop.runNow {
                 if case .elsewhere(let stream) = self.coordinator { stream.consume(size) }
-                self.take(event)
+                self.handle(event)
             }
         } onEnd: { reason in
             self.eventLoop.runNow { self.fail(reason) }
@@ -88,7 +88,7 @@ final class MemberConnection: @unchecked Sendable {
         call.onWritable = { self.records?.send() }
         records?.onFailure = { self.fail($0) }
         groups.memberStreams.add(self) { reason in
-            self.eventLoop.runNow { self.brokerStops(reason) }
+            self.eventLoop.runNow { self.brokerWillStop(reason) }
         }
     }
 
@@ -100,7 +100,7 @@ final class MemberConnection: @unchecked Sendable {
 
     // MARK: Events
 
-    private func take(_ event: WireGroupEvent) {
+    private func handle(_ event: WireGroupEvent) {
         guard !call.isClosed else { return }
         memberID = event.memberID
         do throws(Failure) {
@@ -109,10 +109,10 @@ final class MemberConnection: @unchecked Sendable {
             return fail(error)
         }
         var event = event
-        if hasAnswered {
+        if hasSentEvent {
             event.sessionTimeoutMs = 0
         } else {
-            hasAnswered = true
+            hasSentEvent = true
             sessionTimeout = .milliseconds(event.sessionTimeoutMs)
             if sessionTimeout > .zero { call.endWhenSilent(for: sessionTimeout) }
         }
@@ -124,7 +124,7 @@ final class MemberConnection: @unchecked Sendable {
                         + "join again"))
         }
         call.send(event)
-        records?.take(event)
+        records?.apply(event)
     }
 
     /// X8: the coordinator does not know the member's permissions, so each event is checked before it is sent.
@@ -156,8 +156,8 @@ final class MemberConnection: @unchecked Sendable {
     private func clientLeft() {
         close()
         if call.wasRevoked { return evict() }
-        let isGone = call.wasLeftByPeer
-        guard call.header(BrokerPeers.passedOnHeader) != nil else { return detach(isGone: isGone) }
+        let isGone = call.wasClosedByPeer
+        guard call.header(BrokerPeers.forwardedHeader) != nil else { return detach(isGone: isGone) }
         // The stream is forwarded. The forwarding broker resets it when the member leaves; if that broker dies instead,
         // the member may be alive and rejoin through another one.
         eventLoop.assumeIsolated().execute {
@@ -168,7 +168,7 @@ final class MemberConnection: @unchecked Sendable {
     /// Takes the partitions from a member that has lost its access, without waiting for its session to expire (X7).
     private func evict() {
         var isExpired = false
-        if case .token(let end) = call.caller.proof {
+        if case .token(let end) = call.caller.authentication {
             isExpired = end <= SystemClock.unixMilliseconds
         }
         eventLoop.assumeIsolated().scheduleTask(in: isExpired ? Self.tokenGrace : .zero) {
@@ -180,7 +180,7 @@ final class MemberConnection: @unchecked Sendable {
         }
     }
 
-    private func brokerStops(_ reason: Failure) {
+    private func brokerWillStop(_ reason: Failure) {
         guard !call.isClosed else { return }
         // The member keeps consuming, and rejoins through another broker. Its coordinator detects that this broker is
         // gone.

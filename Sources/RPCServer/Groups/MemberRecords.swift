@@ -16,7 +16,7 @@ final class MemberRecords: @unchecked Sendable {
     // Sendable: confined to the call's event loop.
 
     /// Records encoded as a stream message.
-    private struct Piece: Sendable {
+    private struct Chunk: Sendable {
         var message: ByteBuffer
         /// The next offset to fetch.
         var next: Offset?
@@ -24,10 +24,10 @@ final class MemberRecords: @unchecked Sendable {
         var lastEpoch: LeaderEpoch?
         /// The member's epoch, which is in the message.
         var epoch: Int32
-        var share: MemoryBudget.Share?
+        var share: MemoryBudget.Reservation?
     }
 
-    private final class Reading {
+    private final class PartitionReader {
         enum Phase {
             /// Nothing is in flight; the partition may be in `paused`.
             case idle
@@ -36,7 +36,7 @@ final class MemberRecords: @unchecked Sendable {
             case fetching(ServiceCall<FetchOutcome>)
             case converting(RecordWorkers.Ticket, bytes: Int)
             /// Queued in `ready` until the stream is writable.
-            case ready(Piece)
+            case ready(Chunk)
             case pausing(Scheduled<Void>)
             case ended
 
@@ -44,7 +44,7 @@ final class MemberRecords: @unchecked Sendable {
             var bytes: Int {
                 switch self {
                 case .converting(_, let bytes): bytes
-                case .ready(let piece): piece.message.readableBytes
+                case .ready(let chunk): chunk.message.readableBytes
                 case .idle, .locating, .fetching, .pausing, .ended: 0
                 }
             }
@@ -58,7 +58,7 @@ final class MemberRecords: @unchecked Sendable {
         /// The leader epoch of the record before `position`, if known.
         var lastEpoch: LeaderEpoch?
         /// The number of OFFSET_OUT_OF_RANGE errors for `position`.
-        var outOfRangeAnswers = 0
+        var outOfRangeErrors = 0
         var route: RelayedRoute
         var phase = Phase.idle
 
@@ -69,7 +69,7 @@ final class MemberRecords: @unchecked Sendable {
             if assigned.hasCommittedLeaderEpoch, assigned.committedLeaderEpoch >= 0 {
                 lastEpoch = LeaderEpoch(assigned.committedLeaderEpoch)
             }
-            route = RelayedRoute(isNear: near)
+            route = RelayedRoute(prefersNearby: near)
         }
     }
 
@@ -79,10 +79,10 @@ final class MemberRecords: @unchecked Sendable {
     private let reset: WireOffsetReset
     private let isNear: Bool
     private let maxBytes: Int
-    private var readings: [PartitionName: Reading] = [:]
-    private var ready = Deque<Reading>()
+    private var readers: [PartitionName: PartitionReader] = [:]
+    private var ready = Deque<PartitionReader>()
     /// The partitions that resume once the client has read more.
-    private var paused: [PartitionName: Reading] = [:]
+    private var paused: [PartitionName: PartitionReader] = [:]
     /// The bytes of all partitions that were read but not sent.
     private var bytesAhead = 0
     private var memberID = ""
@@ -92,11 +92,11 @@ final class MemberRecords: @unchecked Sendable {
     var onFailure: ((Failure) -> Void)?
 
     /// The read-ahead limit per member, which one batch per partition may exceed.
-    private static let maxBytesInAll = 8 << 20
+    private static let maxReadAheadBytes = 8 << 20
     private static let minBytes = 16 << 10
     /// How long a fetch waits on an idle partition before it is routed again.
     private static let maxWait = Duration.seconds(60)
-    private static let pause = TimeAmount.milliseconds(200)
+    private static let retryBackoff = TimeAmount.milliseconds(200)
 
     /// - Parameter near: whether to read from nearby replicas, not only from leaders.
     init(
@@ -114,37 +114,37 @@ final class MemberRecords: @unchecked Sendable {
     // MARK: Assignment
 
     /// Updates the epoch and the assignment from an event that was sent to the client.
-    func take(_ event: WireGroupEvent) {
+    func apply(_ event: WireGroupEvent) {
         memberID = event.memberID
         epoch = event.memberEpoch
         guard case .assignment(let assignment) = event.event else { return }
-        var others = readings
-        readings = [:]
+        var others = readers
+        readers = [:]
         for assigned in assignment.partitions {
             let name = PartitionName(topic: assigned.topic, partition: assigned.partition)
             if let old = others[name], old.topicID == assigned.topicID {
-                readings[name] = old
+                readers[name] = old
                 others[name] = nil
             } else {
-                readings[name] = Reading(assigned, near: isNear)
+                readers[name] = PartitionReader(assigned, near: isNear)
             }
         }
-        for reading in others.values { end(reading) }
-        for reading in readings.values { proceed(reading) }
+        for reader in others.values { end(reader) }
+        for reader in readers.values { proceed(reader) }
     }
 
     func stop() {
-        let last = readings.values
-        readings = [:]
+        let last = readers.values
+        readers = [:]
         ready = []
         paused = [:]
         onFailure = nil
-        for reading in last { end(reading) }
+        for reader in last { end(reader) }
     }
 
-    private func end(_ reading: Reading) {
-        let phase = reading.phase
-        enter(.ended, reading)
+    private func end(_ reader: PartitionReader) {
+        let phase = reader.phase
+        enter(.ended, reader)
         switch phase {
         case .idle, .ready, .ended: break
         case .locating(let call): call.cancel()
@@ -156,36 +156,36 @@ final class MemberRecords: @unchecked Sendable {
 
     // MARK: Reading
 
-    private var hasRoom: Bool { call.isWritable && bytesAhead < Self.maxBytesInAll }
+    private var hasCapacity: Bool { call.isWritable && bytesAhead < Self.maxReadAheadBytes }
 
-    private func resumeThosePaused() {
-        guard hasRoom else { return }
+    private func resumePaused() {
+        guard hasCapacity else { return }
         let paused = paused.values
         self.paused = [:]
-        for reading in paused { proceed(reading) }
+        for reader in paused { proceed(reader) }
     }
 
-    private func enter(_ phase: Reading.Phase, _ reading: Reading) {
-        bytesAhead += phase.bytes - reading.phase.bytes
-        reading.phase = phase
+    private func enter(_ phase: PartitionReader.Phase, _ reader: PartitionReader) {
+        bytesAhead += phase.bytes - reader.phase.bytes
+        reader.phase = phase
     }
 
-    private func proceed(_ reading: Reading) {
-        guard case .idle = reading.phase else { return }
-        guard hasRoom else { return paused[reading.partition] = reading }
-        guard let position = reading.position else { return locate(reading, after: nil) }
-        var request = FetchRecordsRequest(partition: reading.partition, offset: position)
-        request.lastReadEpoch = reading.lastEpoch
+    private func proceed(_ reader: PartitionReader) {
+        guard case .idle = reader.phase else { return }
+        guard hasCapacity else { return paused[reader.partition] = reader }
+        guard let position = reader.position else { return locate(reader, after: nil) }
+        var request = FetchRecordsRequest(partition: reader.partition, offset: position)
+        request.lastFetchedEpoch = reader.lastEpoch
         request.maxWait = Self.maxWait
         request.maxBytes = min(
-            maxBytes, max(Self.minBytes, Self.maxBytesInAll / max(1, readings.count)))
-        let step = reading.route.next(now: eventLoop.now)
+            maxBytes, max(Self.minBytes, Self.maxReadAheadBytes / max(1, readers.count)))
+        let step = reader.route.next(now: eventLoop.now)
         let fetch = part { (result: Result<FetchOutcome, Failure>) in
-            guard case .fetching = reading.phase else { return }
-            reading.phase = .idle
-            self.fetched(result, of: reading, from: position, by: step)
+            guard case .fetching = reader.phase else { return }
+            reader.phase = .idle
+            self.fetched(result, of: reader, from: position, by: step)
         }
-        reading.phase = .fetching(fetch)
+        reader.phase = .fetching(fetch)
         switch step {
         case .leader(let asks):
             if asks { request.rack = partitions.rack }
@@ -196,104 +196,104 @@ final class MemberRecords: @unchecked Sendable {
     }
 
     private func fetched(
-        _ result: Result<FetchOutcome, Failure>, of reading: Reading, from position: Offset,
+        _ result: Result<FetchOutcome, Failure>, of reader: PartitionReader, from position: Offset,
         by step: RelayedRoute.Step
     ) {
         switch (result, step) {
         case (.success(let outcome), .leader(asks: true)):
             let replica = outcome.preferredReplica.map {
-                partitions.nearest(of: reading.partition, named: $0)
+                partitions.nearest(of: reader.partition, named: $0)
             }
-            reading.route.suggested(replica, now: eventLoop.now)
-            if replica != nil { return proceed(reading) }
+            reader.route.suggested(replica, now: eventLoop.now)
+            if replica != nil { return proceed(reader) }
         case (.failure, .replica):
             // Fall back to the leader, whose response is authoritative.
-            reading.route.refused(now: eventLoop.now)
-            return proceed(reading)
+            reader.route.replicaFailed(now: eventLoop.now)
+            return proceed(reader)
         default: break
         }
         switch result {
         // Many fetches may complete at once; results over the read-ahead limit are dropped and refetched.
-        case .success where !hasRoom: paused[reading.partition] = reading
+        case .success where !hasCapacity: paused[reader.partition] = reader
         case .success(let outcome):
-            reading.outOfRangeAnswers = 0
-            convert(outcome, of: reading, from: position)
-        case .failure(let error): failed(reading, error)
+            reader.outOfRangeErrors = 0
+            convert(outcome, of: reader, from: position)
+        case .failure(let error): failed(reader, error)
         }
     }
 
-    private func part<Answer>(
-        _ completion: @escaping (Result<Answer, Failure>) -> Void
-    ) -> ServiceCall<Answer> {
+    private func part<Response>(
+        _ completion: @escaping (Result<Response, Failure>) -> Void
+    ) -> ServiceCall<Response> {
         ServiceCall(
-            from: call.caller, on: eventLoop, mayBePassedOn: true, completion: completion)
+            from: call.caller, on: eventLoop, mayBeForwarded: true, completion: completion)
     }
 
-    private func failed(_ reading: Reading, _ error: Failure) {
+    private func failed(_ reader: PartitionReader, _ error: Failure) {
         if error.code == .offsetOutOfRange {
             // Retry first: a deposed leader with stale metadata may lack the newest records.
-            reading.outOfRangeAnswers += 1
-            guard reading.outOfRangeAnswers > 2 else { return tryLater(reading) }
-            reading.outOfRangeAnswers = 0
-            if reset == .fail { return fail(reading, error) }
-            locate(reading, after: reading.position)
+            reader.outOfRangeErrors += 1
+            guard reader.outOfRangeErrors > 2 else { return scheduleRetry(reader) }
+            reader.outOfRangeErrors = 0
+            if reset == .fail { return fail(reader, error) }
+            locate(reader, after: reader.position)
         } else if error.isRetriable || error.code == nil {
-            tryLater(reading)
+            scheduleRetry(reader)
         } else {
-            fail(reading, error)
+            fail(reader, error)
         }
     }
 
-    private func tryLater(_ reading: Reading) {
-        reading.phase = .pausing(
-            eventLoop.assumeIsolated().scheduleTask(in: Self.pause) {
-                guard case .pausing = reading.phase else { return }
-                reading.phase = .idle
-                self.proceed(reading)
+    private func scheduleRetry(_ reader: PartitionReader) {
+        reader.phase = .pausing(
+            eventLoop.assumeIsolated().scheduleTask(in: Self.retryBackoff) {
+                guard case .pausing = reader.phase else { return }
+                reader.phase = .idle
+                self.proceed(reader)
             })
     }
 
-    private func fail(_ reading: Reading, _ error: Failure) {
+    private func fail(_ reader: PartitionReader, _ error: Failure) {
         var error = error
-        error.message = "\(reading.partition) can't be read: \(error.message)"
+        error.message = "\(reader.partition) can't be read: \(error.message)"
         onFailure?(error)
     }
 
     // MARK: Offset reset
 
     /// - Parameter gap: the out-of-range position; `nil` if no offset was committed.
-    private func locate(_ reading: Reading, after gap: Offset?) {
+    private func locate(_ reader: PartitionReader, after gap: Offset?) {
         guard reset != .fail else {
             return fail(
-                reading,
+                reader,
                 Failure(
                     .offsetOutOfRange,
                     "the group has no committed offset for it; commit one, or choose another `reset`"
                 ))
         }
         let request = OffsetRequest(
-            partition: reading.partition, query: reset == .latest ? .latest : .earliest)
-        let question = part { (result: Result<OffsetOutcome, Failure>) in
-            guard case .locating = reading.phase else { return }
-            reading.phase = .idle
+            partition: reader.partition, query: reset == .latest ? .latest : .earliest)
+        let lookup = part { (result: Result<OffsetOutcome, Failure>) in
+            guard case .locating = reader.phase else { return }
+            reader.phase = .idle
             guard case .success(let outcome) = result, let start = outcome.offset else {
-                return self.tryLater(reading)
+                return self.scheduleRetry(reader)
             }
-            reading.position = start
-            reading.lastEpoch = nil
+            reader.position = start
+            reader.lastEpoch = nil
             // G9: no record is skipped. A member that starts at the end learns the offset and commits it, or its
             // successor would skip the records that arrive meanwhile.
             if gap != nil || self.reset == .latest {
-                self.tell(start, after: gap, reading.partition)
+                self.sendStartOffset(start, after: gap, reader.partition)
             }
-            self.proceed(reading)
+            self.proceed(reader)
         }
-        reading.phase = .locating(question)
-        partitions.perform(request, question)
+        reader.phase = .locating(lookup)
+        partitions.perform(request, lookup)
     }
 
     /// Sends the client its start offset, and the skipped range if there is one.
-    private func tell(_ start: Offset, after gap: Offset?, _ partition: PartitionName) {
+    private func sendStartOffset(_ start: Offset, after gap: Offset?, _ partition: PartitionName) {
         var records = WirePartitionRecords(partition)
         if let gap {
             records.gapStart = gap.rawValue
@@ -305,11 +305,12 @@ final class MemberRecords: @unchecked Sendable {
 
     // MARK: Sending
 
-    private func convert(_ outcome: FetchOutcome, of reading: Reading, from position: Offset) {
-        guard outcome.batches.readableBytes > 0 else { return proceed(reading) }
+    private func convert(_ outcome: FetchOutcome, of reader: PartitionReader, from position: Offset)
+    {
+        guard outcome.batches.readableBytes > 0 else { return proceed(reader) }
         let workers = partitions.replicas.environment.workers
-        let bound = NIOLoopBound(reading, eventLoop: eventLoop)
-        let (partition, encoding) = (reading.partition, call.encoding)
+        let bound = NIOLoopBound(reader, eventLoop: eventLoop)
+        let (partition, encoding) = (reader.partition, call.encoding)
         let (memberID, epoch, maxBytes) = (memberID, epoch, maxBytes)
         let size = outcome.batches.readableBytes
         let ticket = workers.perform(
@@ -319,56 +320,56 @@ final class MemberRecords: @unchecked Sendable {
                 let (page, next) = try ReadableRecords.page(
                     in: outcome.batches, from: position, maxBytes: maxBytes,
                     leavingOut: outcome.abortedRecords)
-                var piece = Piece(
+                var chunk = Chunk(
                     message: ByteBuffer(), next: next,
                     lastEpoch: next.flatMap { outcome.leaderEpoch(before: $0) }, epoch: epoch,
-                    share: outcome.share)
-                guard !page.isEmpty else { return piece }
+                    share: outcome.reservation)
+                guard !page.isEmpty else { return chunk }
                 var records = WirePartitionRecords(partition)
                 records.records = page
                 records.nextOffset = (next ?? position).rawValue
-                piece.message = try encoding.encode(WireGroupEvent(records, memberID, epoch))
-                return piece
+                chunk.message = try encoding.encode(WireGroupEvent(records, memberID, epoch))
+                return chunk
             }
         } then: { result in
-            let reading = bound.value
-            guard case .converting = reading.phase else { return }
-            self.enter(.idle, reading)
+            let reader = bound.value
+            guard case .converting = reader.phase else { return }
+            self.enter(.idle, reader)
             switch result {
-            case .success(let piece)?:
-                self.enter(.ready(piece), reading)
-                self.ready.append(reading)
+            case .success(let chunk)?:
+                self.enter(.ready(chunk), reader)
+                self.ready.append(reader)
                 self.send()
             case .failure(let error)?:
-                self.failed(reading, error)
+                self.failed(reader, error)
                 // Other partitions may be waiting for the read-ahead capacity that this one held.
-                self.resumeThosePaused()
+                self.resumePaused()
             // The broker is shutting down.
             case nil: break
             }
         }
-        enter(.converting(ticket, bytes: size), reading)
+        enter(.converting(ticket, bytes: size), reader)
     }
 
     /// Sends the ready records while the stream is writable.
     func send() {
-        while call.isWritable, let reading = ready.popFirst() {
+        while call.isWritable, let reader = ready.popFirst() {
             // The partition may have gone to another member meanwhile.
-            guard case .ready(let piece) = reading.phase else { continue }
-            enter(.idle, reading)
+            guard case .ready(let chunk) = reader.phase else { continue }
+            enter(.idle, reader)
             // The client could not commit records of an older member epoch, so they are read again.
-            if piece.message.readableBytes == 0 || piece.epoch == epoch {
-                if piece.message.readableBytes > 0 {
-                    call.send([piece.message], holding: piece.share)
+            if chunk.message.readableBytes == 0 || chunk.epoch == epoch {
+                if chunk.message.readableBytes > 0 {
+                    call.send([chunk.message], holding: chunk.share)
                 }
-                reading.position = max(reading.position ?? 0, piece.next ?? 0)
-                reading.lastEpoch = piece.lastEpoch ?? reading.lastEpoch
+                reader.position = max(reader.position ?? 0, chunk.next ?? 0)
+                reader.lastEpoch = chunk.lastEpoch ?? reader.lastEpoch
             }
             // S17: yield before the next read, so that one long log does not starve the event loop.
-            let bound = NIOLoopBound(reading, eventLoop: eventLoop)
+            let bound = NIOLoopBound(reader, eventLoop: eventLoop)
             eventLoop.executeYielding { self.proceed(bound.value) }
         }
-        resumeThosePaused()
+        resumePaused()
     }
 }
 

@@ -1,4 +1,3 @@
-import Controller
 import DataProtos
 import Essentials
 import Groups

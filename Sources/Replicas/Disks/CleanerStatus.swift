@@ -8,13 +8,13 @@ package struct CleanerStatus: Sendable {
     package struct Run: Sendable {
         package var partition: TopicPartition
         package var summary: CompactionSummary
-        package var took: Duration
+        package var duration: Duration
     }
 
     /// The progress of each running compaction, from 0 to 1.
     package var running: [TopicPartition: Double] = [:]
     /// The backlog of each log at the last check.
-    package var needs: [TopicPartition: CompactionNeed] = [:]
+    package var backlogs: [TopicPartition: CompactionBacklog] = [:]
     package private(set) var last: Run?
     package private(set) var runs = 0
     package var failedRuns = 0
@@ -22,8 +22,10 @@ package struct CleanerStatus: Sendable {
     package private(set) var bytesAfter: Int64 = 0
     package private(set) var removedTombstones: Int64 = 0
 
-    mutating func ended(_ partition: TopicPartition, _ summary: CompactionSummary, took: Duration) {
-        last = Run(partition: partition, summary: summary, took: took)
+    mutating func ended(
+        _ partition: TopicPartition, _ summary: CompactionSummary, duration: Duration
+    ) {
+        last = Run(partition: partition, summary: summary, duration: duration)
         runs += 1
         bytesBefore += Int64(clamping: summary.bytesBefore)
         bytesAfter += Int64(clamping: summary.bytesAfter)

@@ -31,7 +31,7 @@ package final class LogCleaner: @unchecked Sendable {
     private let controlLoop: any EventLoop
     private let logger: Logger
     private let pool: WorkerPool
-    private let throttle: CleanerThrottle
+    private let throttle: IOThrottle
     private let state = Mutex(State())
     private var timer: RepeatedTask?
     private var isStopped = false
@@ -57,7 +57,7 @@ package final class LogCleaner: @unchecked Sendable {
         self.controlLoop = controlLoop
         self.logger = logger
         self.pool = pool
-        throttle = CleanerThrottle(bytesPerSecond: options.maxBytesPerSecond)
+        throttle = IOThrottle(bytesPerSecond: options.maxBytesPerSecond)
     }
 
     package var status: CleanerStatus { state.withLock { $0.status } }
@@ -85,7 +85,7 @@ package final class LogCleaner: @unchecked Sendable {
         controlLoop.execute { [self] in
             guard !isStopped else { return }
             timer = controlLoop.scheduleRepeatedTask(initialDelay: interval, delay: interval) {
-                [unowned self] _ in beginRound()
+                [unowned self] _ in startRound()
             }
         }
     }
@@ -105,7 +105,7 @@ package final class LogCleaner: @unchecked Sendable {
 
     // MARK: Rounds
 
-    private func beginRound() {
+    private func startRound() {
         let isFirst = state.withLock { state in
             defer { state.isBusy = true }
             if !state.isBusy { state.progressedAt = SystemClock.now }
@@ -147,22 +147,22 @@ package final class LogCleaner: @unchecked Sendable {
         let now = SystemClock.now
         let waiting = state.withLock { $0.failures.filter { $0.value.retryAt > now } }
         let present = Set(candidates.map(\.replica.id))
-        var due: [(candidate: CompactionCandidate, need: CompactionNeed)] = []
-        var needs: [TopicPartition: CompactionNeed] = [:]
+        var due: [(candidate: CompactionCandidate, need: CompactionBacklog)] = []
+        var backlogs: [TopicPartition: CompactionBacklog] = [:]
         for var candidate in candidates {
             let id = candidate.replica.id
             do throws(LogError) {
-                let need = try candidate.survey.need(by: candidate.policy, now: wallClock)
-                needs[id] = need
-                if !need.isDue(by: candidate.policy) { state.withLock { $0.failures[id] = nil } }
-                guard need.isDue(by: candidate.policy), waiting[id] == nil else { continue }
-                due.append((candidate, need))
+                let backlog = try candidate.snapshot.backlog(by: candidate.policy, now: wallClock)
+                backlogs[id] = backlog
+                if !backlog.isDue(by: candidate.policy) { state.withLock { $0.failures[id] = nil } }
+                guard backlog.isDue(by: candidate.policy), waiting[id] == nil else { continue }
+                due.append((candidate, backlog))
             } catch {
                 failed(candidate, error)
             }
         }
         state.withLock { state in
-            state.status.needs = needs
+            state.status.backlogs = backlogs
             state.failures = state.failures.filter { present.contains($0.key) }
         }
         due.sort { left, right in
@@ -176,16 +176,16 @@ package final class LogCleaner: @unchecked Sendable {
 
     private func clean(_ candidate: CompactionCandidate) {
         let id = candidate.replica.id
-        let began = SystemClock.now
+        let startTime = SystemClock.now
         state.withLock { $0.status.running[id] = 0 }
         defer { state.withLock { $0.status.running[id] = nil } }
         do throws(LogError) {
             let summary = try compact(candidate)
             state.withLock { $0.failures[id] = nil }
             guard let summary else { return }
-            let took = SystemClock.now - began
-            state.withLock { $0.status.ended(id, summary, took: took) }
-            log(summary, of: candidate.replica, took: took)
+            let duration = SystemClock.now - startTime
+            state.withLock { $0.status.ended(id, summary, duration: duration) }
+            log(summary, of: candidate.replica, duration: duration)
         } catch {
             failed(candidate, error)
         }
@@ -200,7 +200,7 @@ package final class LogCleaner: @unchecked Sendable {
         options.memory = self.options.dedupeBufferBytes / max(1, self.options.threads)
         options.producerRetention = self.options.producerRetention
         options.purgeLimit = candidate.purgeLimit
-        options.pace = { [self, id = replica.id] bytes, fraction throws(LogError) in
+        options.throttle = { [self, id = replica.id] bytes, fraction throws(LogError) in
             throttle.wait(for: bytes)
             if throttle.isStopping { throw .closed }
             state.withLock { state in
@@ -209,7 +209,7 @@ package final class LogCleaner: @unchecked Sendable {
             }
         }
         var compaction = try LogCompaction(
-            candidate.survey, policy: candidate.policy, options: options)
+            candidate.snapshot, policy: candidate.policy, options: options)
         guard try compaction.prepare() else { return nil }
         while let segment = try compaction.next() {
             let retired = onLoop(of: replica) { replica.install(segment) } ?? nil
@@ -219,8 +219,8 @@ package final class LogCleaner: @unchecked Sendable {
             onLoop(of: replica) { replica.retention.delete(retired) }
         }
         guard try compaction.finish() else { return nil }
-        let (end, survey) = (compaction.endOffset, candidate.survey)
-        onLoop(of: replica) { replica.compacted(to: end, survey) }
+        let (end, snapshot) = (compaction.endOffset, candidate.snapshot)
+        onLoop(of: replica) { replica.compacted(to: end, snapshot) }
         return compaction.summary
     }
 
@@ -235,8 +235,8 @@ package final class LogCleaner: @unchecked Sendable {
     private func failed(_ candidate: CompactionCandidate, _ error: LogError) {
         guard !throttle.isStopping else { return }
         let replica = candidate.replica
-        let survey = candidate.survey
-        guard onLoop(of: replica, { replica.compactionFailed(survey, error) }) == true else {
+        let snapshot = candidate.snapshot
+        guard onLoop(of: replica, { replica.compactionFailed(snapshot, error) }) == true else {
             return
         }
         state.withLock { state in
@@ -254,7 +254,7 @@ package final class LogCleaner: @unchecked Sendable {
             metadata: ["partition": "\(replica.name)", "error": "\(error)"])
     }
 
-    private func log(_ summary: CompactionSummary, of replica: Replica, took: Duration) {
+    private func log(_ summary: CompactionSummary, of replica: Replica, duration: Duration) {
         logger.info(
             "compacted",
             metadata: [
@@ -267,7 +267,7 @@ package final class LogCleaner: @unchecked Sendable {
                 "withoutKey": "\(summary.keylessRecords)",
                 "tombstonesRemoved": "\(summary.removedTombstones)",
                 "markersRemoved": "\(summary.removedMarkers)",
-                "milliseconds": "\(took.milliseconds)",
+                "milliseconds": "\(duration.milliseconds)",
             ])
     }
 }

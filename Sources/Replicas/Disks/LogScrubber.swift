@@ -14,11 +14,11 @@ final class LogScrubber: Sendable {
     }
 
     /// The last verified segment.
-    private struct Place: Comparable {
+    private struct Position: Comparable {
         var folder: String
         var segment: Offset
 
-        static func < (left: Place, right: Place) -> Bool {
+        static func < (left: Position, right: Position) -> Bool {
             (left.folder, left.segment) < (right.folder, right.segment)
         }
     }
@@ -26,16 +26,16 @@ final class LogScrubber: Sendable {
     private let options: Options
     private let shards: [ReplicaShard]
     private let disks: ReplicaDisks
-    private let throttle: CleanerThrottle
+    private let throttle: IOThrottle
 
-    private static let placeFile = ".scrub-position"
-    private static let placeInterval = Duration.seconds(60)
+    private static let positionFile = ".scrub-position"
+    private static let checkpointInterval = Duration.seconds(60)
 
     init(options: Options, shards: [ReplicaShard], disks: ReplicaDisks) {
         self.options = options
         self.shards = shards
         self.disks = disks
-        throttle = CleanerThrottle(bytesPerSecond: options.maxBytesPerSecond)
+        throttle = IOThrottle(bytesPerSecond: options.maxBytesPerSecond)
     }
 
     /// Occupies a thread of `pool` until `stop`.
@@ -50,13 +50,13 @@ final class LogScrubber: Sendable {
 
     private func run() {
         // Resumes the pass of the previous process.
-        var last = notedPlace()
+        var last = loadPosition()
         while !throttle.isStopping {
             throttle.sleep(options.pause)
             do throws(LogError) {
-                try readAll(behind: last)
+                try verifyAll(after: last)
                 last = nil
-                note(nil)
+                savePosition(nil)
             } catch {
                 // The broker is stopping.
                 return
@@ -64,24 +64,24 @@ final class LogScrubber: Sendable {
         }
     }
 
-    private func readAll(behind last: Place?) throws(LogError) {
-        var notedAt = SystemClock.now
+    private func verifyAll(after last: Position?) throws(LogError) {
+        var savedAt = SystemClock.now
         for replica in replicas() where last.map({ replica.name >= $0.folder }) ?? true {
             let segments = onLoop(of: replica) { replica.log?.sealedSegments() ?? [] } ?? []
             for segment in segments {
-                let place = Place(folder: replica.name, segment: segment.baseOffset)
-                if let last, place <= last { continue }
+                let position = Position(folder: replica.name, segment: segment.baseOffset)
+                if let last, position <= last { continue }
                 let found = try segment.check { count throws(LogError) in
                     throttle.wait(for: count)
                     if throttle.isStopping { throw .closed }
                 }
                 if let (offset, error) = found {
-                    onLoop(of: replica) { replica.scrubFound(error, at: offset, in: segment) }
+                    onLoop(of: replica) { replica.scrubFailed(error, at: offset, in: segment) }
                 }
                 if throttle.isStopping { throw .closed }
-                guard SystemClock.now - notedAt > Self.placeInterval else { continue }
-                notedAt = SystemClock.now
-                note(place)
+                guard SystemClock.now - savedAt > Self.checkpointInterval else { continue }
+                savedAt = SystemClock.now
+                savePosition(position)
             }
         }
     }
@@ -102,28 +102,28 @@ final class LogScrubber: Sendable {
 
     // MARK: Checkpoint
 
-    private func notedPlace() -> Place? {
+    private func loadPosition() -> Position? {
         guard let directory = disks.disks.first?.directory,
             let bytes = try? directory.fileSystem.readFile(
-                "\(directory.path)/\(Self.placeFile)", limit: 1_024)
+                "\(directory.path)/\(Self.positionFile)", limit: 1_024)
         else { return nil }
-        let words = String(decoding: bytes, as: UTF8.self).split(separator: " ")
-        guard words.count == 2, let offset = Int64(words[1]) else { return nil }
-        return Place(folder: String(words[0]), segment: Offset(offset))
+        let fields = String(decoding: bytes, as: UTF8.self).split(separator: " ")
+        guard fields.count == 2, let offset = Int64(fields[1]) else { return nil }
+        return Position(folder: String(fields[0]), segment: Offset(offset))
     }
 
     /// Saves the position on a best-effort basis; without it the next process starts at the first log.
-    private func note(_ place: Place?) {
+    private func savePosition(_ position: Position?) {
         guard let disk = disks.disks.first, !disk.hasFailed, !disk.isFull else { return }
-        let text = place.map { "\($0.folder) \($0.segment)" } ?? ""
+        let text = position.map { "\($0.folder) \($0.segment)" } ?? ""
         try? disk.directory.fileSystem.replaceFile(
-            Self.placeFile, in: disk.directory.path, with: Array(text.utf8))
+            Self.positionFile, in: disk.directory.path, with: Array(text.utf8))
     }
 }
 
 extension Replica {
     /// Handles an error that the scrubber found, unless the segment has been removed meanwhile.
-    fileprivate func scrubFound(_ error: LogError, at offset: Offset, in segment: SealedSegment) {
+    fileprivate func scrubFailed(_ error: LogError, at offset: Offset, in segment: SealedSegment) {
         guard let log, log.has(segment) else { return }
         storageFailed(error, readingAt: offset)
     }

@@ -23,7 +23,7 @@ package final class ReplicaDisk: Sendable {
     private let reserve: SpaceReserve
     private let full = Atomic<Bool>(false)
     /// Called with the reason when the disk becomes full, and with `nil` when it has free space again.
-    private let roomObserver = Mutex<(@Sendable (ReplicaDisk, String?) -> Void)?>(nil)
+    private let spaceObserver = Mutex<(@Sendable (ReplicaDisk, String?) -> Void)?>(nil)
 
     /// Small writes to many partitions, such as offset commits, are bound by disk latency: syncing 17 logs takes 11 ms
     /// with two threads, and 2 ms with eight.
@@ -64,43 +64,47 @@ package final class ReplicaDisk: Sendable {
     package var isFull: Bool { full.load(ordering: .acquiring) }
 
     /// Throws `ENOSPC` while the disk is full (S8).
-    func checkHasRoom() throws(LogError) {
+    func checkNotFull() throws(LogError) {
         if isFull { throw .io(FileError("write to", directory.path, code: ENOSPC)) }
     }
 
-    func onRoomChange(_ body: @escaping @Sendable (ReplicaDisk, String?) -> Void) {
-        roomObserver.withLock { $0 = body }
+    func onFreeSpaceChange(_ body: @escaping @Sendable (ReplicaDisk, String?) -> Void) {
+        spaceObserver.withLock { $0 = body }
         if isFull { body(self, "it was full at startup") }
     }
 
     /// Updates `isFull`; blocks on the disk.
-    func checkRoom() {
+    func checkFreeSpace() {
         let wasFull = isFull
         // Errors are ignored, because the next read or write detects a faulty disk.
-        guard !hasFailed, let hasRoom = try? reserve.hasRoom(wasFull: wasFull) else { return }
-        if !hasRoom { becameFull("almost no free space is left") }
-        if hasRoom, wasFull, full.exchange(false, ordering: .acquiringAndReleasing) {
-            roomObserver.withLock { $0 }?(self, nil)
+        guard !hasFailed, let hasFreeSpace = try? reserve.hasFreeSpace(wasFull: wasFull) else {
+            return
+        }
+        if !hasFreeSpace { becameFull("almost no free space is left") }
+        if hasFreeSpace, wasFull, full.exchange(false, ordering: .acquiringAndReleasing) {
+            spaceObserver.withLock { $0 }?(self, nil)
         }
     }
 
     private func becameFull(_ reason: String) {
         guard !full.exchange(true, ordering: .acquiringAndReleasing) else { return }
-        roomObserver.withLock { $0 }?(self, reason)
+        spaceObserver.withLock { $0 }?(self, reason)
     }
 
     /// Classifies an error, and marks the directory as failed or full if necessary.
-    func judge(_ error: LogError, during work: StorageVerdict.Work) -> StorageVerdict {
-        let verdict = StorageVerdict(error, during: work, directoryHasFailed: hasFailed)
-        switch verdict {
+    func handleError(_ error: LogError, during operation: StorageErrorDecision.Operation)
+        -> StorageErrorDecision
+    {
+        let decision = StorageErrorDecision(error, during: operation, directoryHasFailed: hasFailed)
+        switch decision {
         case .directoryOffline:
             // S6: a failed sync takes the directory offline, so it is never retried. The first reason is kept.
             directory.health.fail("\(error)")
-        case .noRoom:
+        case .diskFull:
             becameFull("\(error)")
-        case .refused, .tryAgain, .unreadable, .replicaDamaged, .replicaOffline, .brokerStops:
+        case .rejected, .retry, .unreadable, .replicaCorrupt, .replicaOffline, .brokerStops:
             break
         }
-        return verdict
+        return decision
     }
 }

@@ -39,7 +39,7 @@ extension ReplicaDisks {
             for copy in try directory.futureFolders() { try directory.removeFuture(copy) }
             let found = try directory.strays()
             strays.withLock { $0[index] = found }
-            disk.checkRoom()
+            disk.checkFreeSpace()
             try install(disk, at: index)
         } catch {
             disk.flusher.stop()
@@ -47,7 +47,7 @@ extension ReplicaDisks {
             throw error
         }
         let observers = self.observers.withLock { $0 }
-        if let body = observers.onRoomChange { disk.onRoomChange(body) }
+        if let body = observers.onFreeSpaceChange { disk.onFreeSpaceChange(body) }
         if let body = observers.onFailure { directory.health.onFailure { body(disk, $0) } }
         // Whatever remains is removed at the next start.
         removeFiles(of: (try? directory.deletedFolders()) ?? [], on: disk)
@@ -63,7 +63,7 @@ extension ReplicaDisks {
                     placement.disk[$0] != index && !placement.undecided.contains($0)
                 }
                 guard unused.isEmpty else { return unused }
-                placement.leftBehind = placement.leftBehind.filter { $0.value != index }
+                placement.deferredRemovals = placement.deferredRemovals.filter { $0.value != index }
                 current.withLock { $0[index] = disk }
                 return []
             }
@@ -72,7 +72,7 @@ extension ReplicaDisks {
                 if try isObsolete(folder, in: disk.directory) {
                     _ = try disk.directory.deleteLog(inFolder: folder.name)
                 } else {
-                    try setAside([folder], on: disk)
+                    try quarantine([folder], on: disk)
                 }
             }
         }
@@ -82,11 +82,11 @@ extension ReplicaDisks {
     private func isObsolete(
         _ folder: PartitionFolder, in directory: LogDirectory
     ) throws(LogError) -> Bool {
-        if try verdict(on: folder.name, partition: folder.partition, in: directory) == .delete {
+        if try decision(on: folder.name, partition: folder.partition, in: directory) == .delete {
             return true
         }
         guard let used = existing(folder)?.directory else { return false }
-        let copies = [used, directory].compactMap { look(at: folder, in: $0) { _ in false } }
-        return LogCopyVerdict.verdicts(on: copies) == [.use, .delete]
+        let copies = [used, directory].compactMap { inspect(at: folder, in: $0) { _ in false } }
+        return LogCopyDecision.decisions(for: copies) == [.use, .delete]
     }
 }

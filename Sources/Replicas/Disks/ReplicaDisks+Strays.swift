@@ -17,15 +17,15 @@ struct RemovedLog: Sendable {
 /// A log is deleted if its topic is known to be deleted or its replica reassigned. Otherwise it is quarantined as a
 /// stray.
 extension ReplicaDisks {
-    func know(_ fates: LogFates) {
-        self.fates.withLock { $0 = fates }
+    func setDispositions(_ dispositions: LogDispositions) {
+        self.dispositions.withLock { $0 = dispositions }
     }
 
-    private func fate(
+    private func disposition(
         _ topic: TopicID, _ partition: Int32, lastEpoch: () -> LeaderEpoch
-    ) -> LogFate {
-        let fates = fates.withLock { $0 }
-        return fates?.fate(
+    ) -> LogDisposition {
+        let dispositions = dispositions.withLock { $0 }
+        return dispositions?.disposition(
             of: TopicPartition(topic: topic, partition: partition), lastEpoch: lastEpoch)
             ?? .unknown
     }
@@ -37,13 +37,13 @@ extension ReplicaDisks {
             ? LeaderEpoch(.max) : extent.lastEpoch
     }
 
-    func verdict(
+    func decision(
         on folder: String, partition: Int32, in directory: LogDirectory
-    ) throws(LogError) -> FolderVerdict {
+    ) throws(LogError) -> FolderDecision {
         let identity = try directory.identity(of: folder)
-        return FolderVerdict(
-            fate: identity.map {
-                fate($0.topicID, partition) { lastEpoch(of: folder, in: directory) }
+        return FolderDecision(
+            disposition: identity.map {
+                disposition($0.topicID, partition) { lastEpoch(of: folder, in: directory) }
             },
             isCertain: identity?.isFromFile ?? false, isEmpty: directory.isEmpty(folder))
     }
@@ -57,8 +57,10 @@ extension ReplicaDisks {
         var deleted: [RemovedLog] = []
         var kept: [PartitionFolder] = []
         for removed in logs {
-            let fate = fate(removed.topicID, removed.folder.partition) { removed.log.latestEpoch }
-            if fate == .deleted {
+            let disposition = disposition(removed.topicID, removed.folder.partition) {
+                removed.log.latestEpoch
+            }
+            if disposition == .deleted {
                 deleted.append(removed)
                 continue
             }
@@ -73,7 +75,7 @@ extension ReplicaDisks {
             }
         }
         attempt("quarantine logs", disk.directory.path) { () throws(LogError) in
-            try setAside(kept, on: disk)
+            try quarantine(kept, on: disk)
         }
         var leftovers: [String] = []
         attempt("delete logs", disk.directory.path) { () throws(LogError) in
@@ -87,21 +89,21 @@ extension ReplicaDisks {
             }
         }
         if disk.hasFailed {
-            for removed in logs { leaveBehind(removed.folder, topicID: removed.topicID, on: disk) }
+            for removed in logs { deferRemoval(removed.folder, topicID: removed.topicID, on: disk) }
         }
         return leftovers
     }
 
     /// Leaves a log in a failed directory for `reopen` to remove; removes it now if that has already run.
-    private func leaveBehind(_ folder: PartitionFolder, topicID: TopicID, on disk: ReplicaDisk) {
+    private func deferRemoval(_ folder: PartitionFolder, topicID: TopicID, on disk: ReplicaDisk) {
         let id = TopicPartition(topic: topicID, partition: folder.partition)
-        let isLeft = placement.withLock { placement in
+        let isDeferred = placement.withLock { placement in
             guard let index = position(of: disk), disks[index].hasFailed else { return false }
             placement.forget(folder)
-            placement.leftBehind[id] = index
+            placement.deferredRemovals[id] = index
             return true
         }
-        guard !isLeft else { return }
+        guard !isDeferred else { return }
         attempt("remove a log", folder.name) { () throws(LogError) in
             try removeUnopened(folder, topicID: topicID)
         }
@@ -110,24 +112,24 @@ extension ReplicaDisks {
     /// Removes a log that is not open, unless it may be another topic's.
     func removeUnopened(_ folder: PartitionFolder, topicID: TopicID) throws(LogError) {
         guard let disk = existing(folder) else { return }
-        defer { if disk.hasFailed { leaveBehind(folder, topicID: topicID, on: disk) } }
+        defer { if disk.hasFailed { deferRemoval(folder, topicID: topicID, on: disk) } }
         guard !disk.hasFailed else { return }
         let identity = try disk.directory.identity(of: folder.name)
         guard identity == nil || identity?.topicID == topicID else { return }
-        _ = try makeWay(folder, on: disk)
+        _ = try vacate(folder, on: disk)
     }
 
     /// Frees a folder name by deleting or quarantining the log that occupies it.
     ///
     /// - Returns: whether a log with records was quarantined.
-    func makeWay(_ folder: PartitionFolder, on disk: ReplicaDisk) throws(LogError) -> Bool {
+    func vacate(_ folder: PartitionFolder, on disk: ReplicaDisk) throws(LogError) -> Bool {
         let directory = disk.directory
         guard directory.hasFolder(folder.name) else {
             forget(folder)
             return false
         }
         let hasRecords = directory.hasRecords(folder.name)
-        switch try verdict(on: folder.name, partition: folder.partition, in: directory) {
+        switch try decision(on: folder.name, partition: folder.partition, in: directory) {
         case .delete:
             logger.info(
                 "deleting an obsolete log", metadata: ["folder": "\(folder.name)"])
@@ -135,8 +137,8 @@ extension ReplicaDisks {
             forget(folder)
             try directory.removeDeleted(leftover)
             return false
-        case .keep, .setAside:
-            try setAside([folder], on: disk)
+        case .keep, .quarantine:
+            try quarantine([folder], on: disk)
             return hasRecords
         }
     }
@@ -152,8 +154,8 @@ extension ReplicaDisks {
             defer { placement.copies = [:] }
             return placement.copies
         }
-        for (folder, indices) in copies { choose(of: indices, folder, isLedElsewhere) }
-        let fates = fates.withLock { $0 }
+        for (folder, indices) in copies { resolveDuplicates(of: indices, folder, isLedElsewhere) }
+        let dispositions = dispositions.withLock { $0 }
         for (index, disk) in disks.enumerated() where !disk.hasFailed {
             attempt("list stray logs", disk.directory.path) {
                 () throws(LogError) in
@@ -168,9 +170,9 @@ extension ReplicaDisks {
             for folder in folders {
                 attempt("remove a log", "\(disk.directory.path)/\(folder.name)") {
                     () throws(LogError) in
-                    let verdict = try verdict(
+                    let decision = try decision(
                         on: folder.name, partition: folder.partition, in: disk.directory)
-                    switch verdict {
+                    switch decision {
                     case .keep:
                         break
                     case .delete:
@@ -179,17 +181,17 @@ extension ReplicaDisks {
                             metadata: ["folder": "\(folder.name)"])
                         _ = try disk.directory.deleteLog(inFolder: folder.name)
                         forget(folder)
-                    case .setAside:
+                    case .quarantine:
                         // An assigned replica handles the folder when it opens, and so detects that its records are
                         // missing.
-                        if fates?.isAssigned(folder.topic, folder.partition) != true {
+                        if dispositions?.isAssigned(folder.topic, folder.partition) != true {
                             unknown.append(folder)
                         }
                     }
                 }
             }
             attempt("quarantine logs", disk.directory.path) { () throws(LogError) in
-                try setAside(unknown, on: disk)
+                try quarantine(unknown, on: disk)
             }
         }
         removeDeletedStrays()
@@ -208,45 +210,47 @@ extension ReplicaDisks {
     // MARK: Duplicate logs
 
     /// Keeps one of a partition's duplicate logs and removes the others; see `LogCopyDecision`.
-    private func choose(
+    private func resolveDuplicates(
         of indices: [Int], _ folder: PartitionFolder, _ isLedElsewhere: (TopicPartition) -> Bool
     ) {
-        var found: [(disk: ReplicaDisk, finding: LogCopyVerdict.Found)] = []
+        var found: [(disk: ReplicaDisk, finding: LogCopyDecision.Found)] = []
         for disk in indices.map({ disks[$0] }) {
-            if let finding = look(at: folder, in: disk.directory, isLedElsewhere) {
+            if let finding = inspect(at: folder, in: disk.directory, isLedElsewhere) {
                 found.append((disk, finding))
             }
         }
-        let verdicts = LogCopyVerdict.verdicts(on: found.map(\.finding))
-        guard !verdicts.contains(.leave) else {
+        let decisions = LogCopyDecision.decisions(for: found.map(\.finding))
+        guard !decisions.contains(.leave) else {
             logger.error(
                 "a log exists in several directories, and the current copy cannot be determined; none is used",
                 metadata: ["folder": "\(folder)"])
             return placement.withLock { _ = $0.undecided.insert(folder) }
         }
-        for (copy, verdict) in zip(found, verdicts) where verdict == .use {
+        for (copy, decision) in zip(found, decisions) where decision == .use {
             moved(folder, to: copy.disk)
         }
-        for (copy, verdict) in zip(found, verdicts) where verdict != .use {
-            remove(folder, on: copy.disk, isDeleted: verdict == .delete)
+        for (copy, decision) in zip(found, decisions) where decision != .use {
+            remove(folder, on: copy.disk, isDeleted: decision == .delete)
         }
     }
 
     /// Inspects the log in a folder; returns `nil` for an empty folder that a power loss left behind.
-    func look(
+    func inspect(
         at folder: PartitionFolder, in directory: LogDirectory,
         _ isLedElsewhere: (TopicPartition) -> Bool
-    ) -> LogCopyVerdict.Found? {
+    ) -> LogCopyDecision.Found? {
         do throws(LogError) {
             guard let identity = try directory.identity(of: folder.name) else {
                 return directory.isEmpty(folder.name) ? nil : .unreadable
             }
             let id = TopicPartition(topic: identity.topicID, partition: folder.partition)
-            let fate = fate(id.topic, id.partition) { lastEpoch(of: folder.name, in: directory) }
+            let disposition = disposition(id.topic, id.partition) {
+                lastEpoch(of: folder.name, in: directory)
+            }
             return .log(
-                LogCopyVerdict.Copy(
-                    identity: identity, isWanted: fate == .assigned,
-                    isTopicDeleted: fate == .deleted, isLedElsewhere: isLedElsewhere(id),
+                LogCopyDecision.Copy(
+                    identity: identity, isWanted: disposition == .assigned,
+                    isTopicDeleted: disposition == .deleted, isLedElsewhere: isLedElsewhere(id),
                     hasRecords: directory.hasRecords(folder.name),
                     hadRecords: directory.checkpoint(of: folder.name).highWatermark > 0))
         } catch {
@@ -266,7 +270,7 @@ extension ReplicaDisks {
                     metadata: ["path": "\(disk.directory.path)/\(folder.name)"])
                 _ = try disk.directory.deleteLog(inFolder: folder.name)
             } else {
-                try setAside([folder], on: disk)
+                try quarantine([folder], on: disk)
             }
         } catch {
             logger.error(
@@ -280,9 +284,9 @@ extension ReplicaDisks {
     // MARK: Stray logs
 
     /// Quarantines logs as strays, and logs how to restore them.
-    func setAside(_ folders: [PartitionFolder], on disk: ReplicaDisk) throws(LogError) {
+    func quarantine(_ folders: [PartitionFolder], on disk: ReplicaDisk) throws(LogError) {
         guard !folders.isEmpty, let index = position(of: disk) else { return }
-        let new = try disk.directory.setAside(folders)
+        let new = try disk.directory.quarantine(folders)
         for folder in folders where existing(folder) === disk { forget(folder) }
         strays.withLock { $0[index] += new }
         let shown = new.prefix(10).map(\.name).joined(separator: ", ")
@@ -300,7 +304,8 @@ extension ReplicaDisks {
     /// Restores the most complete stray log of a partition that has no log here.
     ///
     /// - Returns: the log's disk, or `nil` if there is no such stray.
-    func bringBack(_ folder: PartitionFolder, topicID: TopicID) throws(LogError) -> ReplicaDisk? {
+    func restoreStray(_ folder: PartitionFolder, topicID: TopicID) throws(LogError) -> ReplicaDisk?
+    {
         let all = strays.withLock { $0 }
         var best: (index: Int, stray: StrayLog, extent: LogExtent)?
         for (index, disk) in disks.enumerated() where !disk.hasFailed {
@@ -313,7 +318,7 @@ extension ReplicaDisks {
         }
         guard let (index, stray, extent) = best else { return nil }
         let disk = disks[index]
-        try disk.directory.bringBack(stray, as: folder)
+        try disk.directory.restore(stray, as: folder)
         strays.withLock { $0[index].removeAll { $0 == stray } }
         moved(folder, to: disk)
         logger.notice(
@@ -326,7 +331,7 @@ extension ReplicaDisks {
     }
 
     /// Records the topic that a stray log belongs to.
-    func noteOwner(of stray: StrayLog, _ topicID: TopicID, on disk: ReplicaDisk) {
+    func setOwner(of stray: StrayLog, _ topicID: TopicID, on disk: ReplicaDisk) {
         guard let index = position(of: disk) else { return }
         strays.withLock { strays in
             for number in strays[index].indices where strays[index][number] == stray {
@@ -341,8 +346,8 @@ extension ReplicaDisks {
     func removeDeletedStrays() {
         removeStrays { directory, stray throws(LogError) in
             guard let topicID = stray.topicID,
-                self.fates.withLock({ $0?.image.topics[topicID] == nil }),
-                self.fate(
+                self.dispositions.withLock({ $0?.image.topics[topicID] == nil }),
+                self.disposition(
                     topicID, stray.folder.partition,
                     lastEpoch: { self.lastEpoch(of: stray.name, in: directory) }) == .deleted
             else { return false }

@@ -14,7 +14,7 @@ package final class ReplicaDisks: Sendable {
     /// Lock order: acquired after any other lock.
     let current: Mutex<[ReplicaDisk]>
     /// The directories that failed to open.
-    package let unusable: [LogDirectorySurvey.Unusable]
+    package let unusable: [LogDirectoryScan.Unusable]
     private let required: String?
     let fileSystem: any FileSystem
     let observers = Mutex(Observers())
@@ -23,7 +23,7 @@ package final class ReplicaDisks: Sendable {
     let logger: Logger
     let placement: Mutex<Placement>
     /// The metadata that decides whether unused logs are deleted; `nil` before the first image.
-    let fates = Mutex<LogFates?>(nil)
+    let dispositions = Mutex<LogDispositions?>(nil)
     /// The quarantined logs, by disk.
     let strays: Mutex<[[StrayLog]]>
     /// The cached extents of stray logs, by name.
@@ -32,7 +32,7 @@ package final class ReplicaDisks: Sendable {
     /// Retained so that reopened directories get the same observers.
     struct Observers {
         var onFailure: (@Sendable (ReplicaDisk, LogError) -> Void)?
-        var onRoomChange: (@Sendable (ReplicaDisk, String?) -> Void)?
+        var onFreeSpaceChange: (@Sendable (ReplicaDisk, String?) -> Void)?
     }
 
     struct Placement {
@@ -45,7 +45,7 @@ package final class ReplicaDisks: Sendable {
         /// The duplicate folders whose current copy cannot be determined.
         var undecided: Set<PartitionFolder> = []
         /// The partitions whose removed logs are still in a failed directory, with the disk's index.
-        var leftBehind: [TopicPartition: Int] = [:]
+        var deferredRemovals: [TopicPartition: Int] = [:]
         /// The paths of the directories that get no new logs; `*` means all.
         var cordoned: Set<String> = []
 
@@ -62,7 +62,7 @@ package final class ReplicaDisks: Sendable {
     ///   - required: the directory without which the broker cannot run.
     /// - Throws: if another process has locked a directory, or the required directory or all of them are unusable.
     init(
-        paths: [String], unusable: [LogDirectorySurvey.Unusable] = [], required: String? = nil,
+        paths: [String], unusable: [LogDirectoryScan.Unusable] = [], required: String? = nil,
         fileSystem: any FileSystem = .local, logger: Logger
     ) throws(LogError) {
         var disks: [ReplicaDisk] = []
@@ -90,13 +90,13 @@ package final class ReplicaDisks: Sendable {
                 }
                 let disk = ReplicaDisk(directory: directory, fence: fence, properties: properties)
                 // Before the first write to the directory.
-                disk.checkRoom()
+                disk.checkFreeSpace()
                 disks.append(disk)
             } catch {
-                let verdict = StorageVerdict(error, during: .openDirectory)
-                guard verdict == .directoryOffline, path != required else { throw error }
+                let decision = StorageErrorDecision(error, during: .openDirectory)
+                guard decision == .directoryOffline, path != required else { throw error }
                 first = first ?? error
-                unusable.append(LogDirectorySurvey.Unusable(path: path, reason: "\(error)"))
+                unusable.append(LogDirectoryScan.Unusable(path: path, reason: "\(error)"))
             }
         }
         if disks.isEmpty, let first { throw first }
@@ -158,18 +158,18 @@ package final class ReplicaDisks: Sendable {
     }
 
     /// Calls `body` on any thread when a disk becomes full, with the reason, or has free space again.
-    func onRoomChange(_ body: @escaping @Sendable (ReplicaDisk, String?) -> Void) {
-        observers.withLock { $0.onRoomChange = body }
-        for disk in disks { disk.onRoomChange(body) }
+    func onFreeSpaceChange(_ body: @escaping @Sendable (ReplicaDisk, String?) -> Void) {
+        observers.withLock { $0.onFreeSpaceChange = body }
+        for disk in disks { disk.onFreeSpaceChange(body) }
     }
 
     /// Whether the broker can continue without the failed directories.
-    package var canGoOn: Bool {
+    package var canContinue: Bool {
         let directories = disks.map { disk in
             DiskFailure.Directory(
                 hasFailed: disk.hasFailed, isRequired: disk.directory.path == required)
         }
-        return DiskFailure(directories) == .brokerGoesOn
+        return DiskFailure(directories) == .brokerContinues
     }
 
     /// The broker epoch of the previous process if it shut down cleanly, and otherwise `none` (S5).
@@ -208,7 +208,7 @@ package final class ReplicaDisks: Sendable {
         }
         // Otherwise two logs of one broker epoch would exist after the reopening, and the older one might win.
         let id = TopicPartition(topic: topicID, partition: folder.partition)
-        guard placement.withLock({ $0.leftBehind[id] == nil }) else {
+        guard placement.withLock({ $0.deferredRemovals[id] == nil }) else {
             throw .offline(
                 "its previous log is in a failed log directory that has not been reopened yet"
             )
@@ -226,11 +226,11 @@ package final class ReplicaDisks: Sendable {
                 }
                 forget(folder)
                 lostOn = disk
-            } else if try makeWay(folder, on: disk) {
+            } else if try vacate(folder, on: disk) {
                 lostOn = disk
             }
         }
-        if let disk = try bringBack(folder, topicID: topicID),
+        if let disk = try restoreStray(folder, topicID: topicID),
             let identity = try disk.directory.identity(of: folder.name)
         {
             // The state of an abandoned log does not apply to the restored one.
@@ -240,10 +240,10 @@ package final class ReplicaDisks: Sendable {
         guard mayCreate else {
             throw .offline("it is in none of the online log directories")
         }
-        let noted = disks.first { disk in
+        let checkpointed = disks.first { disk in
             !disk.hasFailed && disk.directory.checkpoint(of: folder.name).highWatermark > 0
         }
-        if let disk = noted ?? lostOn {
+        if let disk = checkpointed ?? lostOn {
             // S4: the new log is marked corrupt, so that the records are refetched and not silently lost.
             let (log, report) = try disk.directory.createMissingLog(
                 folder, topicID: topicID, brokerEpoch: brokerEpoch, config: config)
@@ -311,7 +311,7 @@ package final class ReplicaDisks: Sendable {
                         placement.cordoned.contains(disks[right].directory.path)
                     )
                     if isCordoned.0 != isCordoned.1 { return isCordoned.1 }
-                    let isFull = (spaces[left]?.isScarce ?? false, spaces[right]?.isScarce ?? false)
+                    let isFull = (spaces[left]?.isLow ?? false, spaces[right]?.isLow ?? false)
                     let free = (spaces[left]?.free ?? 0, spaces[right]?.free ?? 0)
                     if isFull.0 != isFull.1 { return isFull.1 }
                     let counts = (placement.counts[left], placement.counts[right])

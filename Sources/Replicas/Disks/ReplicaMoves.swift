@@ -11,14 +11,14 @@ package final class ReplicaMoves: Sendable {
         package let target: ReplicaDisk
         package let progress = LogCopy.Progress()
         /// Limits the copy rate, and is stopped to cancel the move.
-        fileprivate let throttle: CleanerThrottle
+        fileprivate let throttle: IOThrottle
         private let reason = Mutex<String?>(nil)
 
         /// - Parameter rate: bytes per second; 0 for no limit.
         init(replica: Replica, target: ReplicaDisk, rate: Int) {
             self.replica = replica
             self.target = target
-            throttle = CleanerThrottle(bytesPerSecond: rate > 0 ? Int64(rate) : nil)
+            throttle = IOThrottle(bytesPerSecond: rate > 0 ? Int64(rate) : nil)
         }
 
         var isCancelled: Bool { throttle.isStopping }
@@ -69,7 +69,7 @@ package final class ReplicaMoves: Sendable {
 
 extension ReplicaManager {
     /// The replica is paused for the final copy once at most this many bytes remain.
-    private static let lastBytes = 4 << 20
+    private static let maxFinalBytes = 4 << 20
     /// The move fails after this many rounds, because producers write as fast as it copies.
     private static let maxRounds = 100
 
@@ -81,7 +81,7 @@ extension ReplicaManager {
         guard moves.begin(move) else { return }
         pools.moves.run { [self] in
             do throws(LogError) {
-                try carryOut(move)
+                try perform(move)
                 moves.ended(move)
             } catch {
                 if move.isCancelled { return moves.ended(move) }
@@ -96,7 +96,7 @@ extension ReplicaManager {
         }
     }
 
-    private func carryOut(_ move: ReplicaMoves.Move) throws(LogError) {
+    private func perform(_ move: ReplicaMoves.Move) throws(LogError) {
         let replica = move.replica
         guard let source = onLoop(replica, { $0.inService?.disk }) else { throw .closed }
         guard source !== move.target else { return }
@@ -115,7 +115,7 @@ extension ReplicaManager {
                 guard let plan = onLoop(replica, { $0.log?.copyPlan() }) else {
                     throw .closed
                 }
-                if round > 0, copy.missing(of: plan) <= Self.lastBytes { break }
+                if round > 0, copy.missing(of: plan) <= Self.maxFinalBytes { break }
                 guard round < Self.maxRounds else {
                     throw .offline("records arrive as fast as they are copied; raise the rate")
                 }
@@ -179,7 +179,7 @@ extension ReplicaManager {
             failure = error
             copy.abandon()
         }
-        let result: Result<(Opening, Offset), LogError>
+        let result: Result<(OpenResult, Offset), LogError>
         do throws(LogError) {
             // If the copy failed, the old log is reopened; it is unchanged, but may be closed.
             if failure != nil { try source.directory.closeLog(opened.log) }
@@ -189,16 +189,16 @@ extension ReplicaManager {
             let (log, report) = try disk.directory.openLog(
                 folder.name, config: config, options: RecoveryOptions(failsIfUnreadable: true))
             let opened = OpenedLog(log: log, disk: disk)
-            if case .damaged(let offset, _) = report.outcome {
+            if case .corrupt(let offset, _) = report.outcome {
                 result = .success(
-                    (.damaged(DamagedLog(opened: opened, offset: offset)), highWatermark))
+                    (.corrupt(CorruptLog(opened: opened, offset: offset)), highWatermark))
             } else {
-                result = .success((.sound(opened), highWatermark))
+                result = .success((.healthy(opened), highWatermark))
             }
         } catch {
             // The replica abandons a log of a failed directory, for which it needs to know what is durable.
             let isAbandoned = failure != nil && source.hasFailed
-            result = isAbandoned ? .success((.sound(opened), highWatermark)) : .failure(error)
+            result = isAbandoned ? .success((.healthy(opened), highWatermark)) : .failure(error)
         }
         replica.eventLoop.execute { self.opened(replica, result) }
         if let failure { throw failure }

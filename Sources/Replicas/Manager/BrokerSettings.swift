@@ -10,8 +10,8 @@ struct BrokerSettings: Equatable, Sendable {
     let maxFetchWait: Duration
     let maxFetchBytes: Int
     /// The replication throttle for adding replicas, in bytes per second, as follower and as leader.
-    let copyRateToHere: Int64?
-    let copyRateFromHere: Int64?
+    let followerThrottledRate: Int64?
+    let leaderThrottledRate: Int64?
     /// Log directories that get no new replicas.
     let cordonedDirectories: Set<String>
 
@@ -20,8 +20,8 @@ struct BrokerSettings: Equatable, Sendable {
         maxFetchWait = settings.replicaFetchMaxWait
         maxWriteWait = settings.maxWriteWait
         maxFetchBytes = settings.replicaFetchMaxBytes
-        copyRateToHere = settings.followerThrottledRate
-        copyRateFromHere = settings.leaderThrottledRate
+        followerThrottledRate = settings.followerThrottledRate
+        leaderThrottledRate = settings.leaderThrottledRate
         cordonedDirectories = Set(settings.cordonedLogDirectories)
         // Dynamic configs are set one at a time and may conflict. A follower whose fetch is parked must not count as
         // lagging.

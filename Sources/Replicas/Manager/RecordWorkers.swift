@@ -1,5 +1,4 @@
 import DequeModule
-import Essentials
 package import NIOCore
 import Network
 import Storage
@@ -35,14 +34,14 @@ package final class RecordWorkers: Sendable {
         var connection: ObjectIdentifier
         var maxBytes: Int
         /// Called instead of the work after a cancellation or at shutdown.
-        var giveUp: @Sendable () -> Void
+        var abandon: @Sendable () -> Void
     }
 
     private struct State {
         /// The queued jobs by connection; an entry also exists while a job runs.
         var waiting: [ObjectIdentifier: Deque<Job>] = [:]
         /// The connections with queued jobs and no running one, in round-robin order.
-        var turns = Deque<ObjectIdentifier>()
+        var runQueue = Deque<ObjectIdentifier>()
         var running = 0
         var isStopped = false
     }
@@ -64,26 +63,26 @@ package final class RecordWorkers: Sendable {
     /// The result is `nil` if the job was cancelled, or the broker stopped, before it started.
     /// - Parameter maxBytes: the most memory that `work` uses.
     @discardableResult
-    package func perform<Answer: Sendable>(
+    package func perform<Value: Sendable>(
         for connection: ObjectIdentifier, maxBytes: Int, on eventLoop: any EventLoop,
-        _ work: @escaping @Sendable () -> Answer,
-        then completion: @escaping @Sendable (Answer?) -> Void
+        _ work: @escaping @Sendable () -> Value,
+        then completion: @escaping @Sendable (Value?) -> Void
     ) -> Ticket {
         let ticket = Ticket {
-            let answer = work()
-            eventLoop.execute { completion(answer) }
+            let value = work()
+            eventLoop.execute { completion(value) }
         }
         let job = Job(ticket: ticket, connection: connection, maxBytes: maxBytes) {
             eventLoop.execute { completion(nil) }
         }
         let isStopped = state.withLock { state in
             if state.isStopped { return true }
-            if state.waiting[connection] == nil { state.turns.append(connection) }
+            if state.waiting[connection] == nil { state.runQueue.append(connection) }
             state.waiting[connection, default: Deque()].append(job)
             return false
         }
         if isStopped {
-            job.giveUp()
+            job.abandon()
         } else {
             startWork()
         }
@@ -95,12 +94,12 @@ package final class RecordWorkers: Sendable {
         let left = state.withLock { state in
             defer {
                 state.waiting = [:]
-                state.turns = []
+                state.runQueue = []
                 state.isStopped = true
             }
             return state.waiting.values.flatMap { $0 }
         }
-        for job in left { job.giveUp() }
+        for job in left { job.abandon() }
         await pool.shutdown()
     }
 
@@ -111,7 +110,7 @@ package final class RecordWorkers: Sendable {
                 if !isStopping, let work = job.ticket.take() {
                     work()
                 } else {
-                    job.giveUp()
+                    job.abandon()
                 }
                 ended(job)
             }
@@ -120,7 +119,7 @@ package final class RecordWorkers: Sendable {
 
     private func next() -> Job? {
         state.withLock { state in
-            guard state.running < pool.threadCount, let connection = state.turns.first,
+            guard state.running < pool.threadCount, let connection = state.runQueue.first,
                 let job = state.waiting[connection]?.first
             else { return nil }
             // The only job may exceed the limit, because no other job would release memory for it.
@@ -129,7 +128,7 @@ package final class RecordWorkers: Sendable {
             } else if !memory.reserve(job.maxBytes, in: .decompression) {
                 return nil
             }
-            state.turns.removeFirst()
+            state.runQueue.removeFirst()
             state.waiting[connection]?.removeFirst()
             state.running += 1
             return job
@@ -141,7 +140,7 @@ package final class RecordWorkers: Sendable {
         state.withLock { state in
             state.running -= 1
             if state.waiting[job.connection]?.isEmpty == false {
-                state.turns.append(job.connection)
+                state.runQueue.append(job.connection)
             } else {
                 state.waiting[job.connection] = nil
             }

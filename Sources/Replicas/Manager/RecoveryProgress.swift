@@ -12,7 +12,7 @@ final class RecoveryProgress: Sendable {
         var lastLine = MonotonicTime.zero
     }
 
-    private static let pause = Duration.seconds(2)
+    private static let logInterval = Duration.seconds(2)
 
     private let logger: Logger
     private let state = Mutex(State())
@@ -21,18 +21,18 @@ final class RecoveryProgress: Sendable {
         self.logger = logger
     }
 
-    func begin(logs: Int, now: MonotonicTime = SystemClock.now) {
+    func start(logs: Int, now: MonotonicTime = SystemClock.now) {
         state.withLock { state in
             state = State(total: (logs, 0), start: now, lastLine: now)
         }
     }
 
     /// Sets the number of bytes that remain to be verified.
-    func left(bytes: Int) {
+    func setRemaining(bytes: Int) {
         state.withLock { $0.total.bytes = $0.done.bytes + bytes }
     }
 
-    var isOver: Bool { state.withLock { $0.done.logs >= $0.total.logs } }
+    var isComplete: Bool { state.withLock { $0.done.logs >= $0.total.logs } }
 
     /// Counts a log that was opened or failed to open.
     func opened(checkedBytes: Int, now: MonotonicTime = SystemClock.now) {
@@ -47,7 +47,7 @@ final class RecoveryProgress: Sendable {
                     + " \(Self.gigabytes(state.done.bytes)) GB checked,"
                     + " in \((now - state.start).milliseconds) ms"
             }
-            guard now - state.lastLine >= Self.pause else { return nil }
+            guard now - state.lastLine >= Self.logInterval else { return nil }
             state.lastLine = now
             return Self.line(state, elapsed: now - state.start)
         }

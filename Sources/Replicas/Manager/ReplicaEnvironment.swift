@@ -6,10 +6,10 @@ import Storage
 /// The immutable dependencies that all replicas of a broker share.
 package final class ReplicaEnvironment: Sendable {
     package let nodeID: NodeID
-    let copySpeed: CopySpeed
+    let throttles: ReplicationThrottles
     let fetchers: ReplicaFetchers
-    let proposals: ReplicaProposals
-    let reports: ReplicaReports
+    let proposals: AlterPartitionManager
+    let reports: ReplicaReporter
     package let lostRecords = LostRecords()
     package let unreadableLogs = UnreadableLogs()
     package let memory: MemoryBudget
@@ -24,9 +24,9 @@ package final class ReplicaEnvironment: Sendable {
     private let pool: WorkerPool
 
     init(
-        nodeID: NodeID, copySpeed: CopySpeed, fetchers: ReplicaFetchers,
-        proposals: ReplicaProposals,
-        reports: ReplicaReports, memory: MemoryBudget, workers: RecordWorkers,
+        nodeID: NodeID, throttles: ReplicationThrottles, fetchers: ReplicaFetchers,
+        proposals: AlterPartitionManager,
+        reports: ReplicaReporter, memory: MemoryBudget, workers: RecordWorkers,
         pool: WorkerPool, producerExpiration: Duration, limits: StateLimits,
         wallClock: @escaping @Sendable () -> Int64, logger: Logger
     ) {
@@ -37,7 +37,7 @@ package final class ReplicaEnvironment: Sendable {
         self.limits = limits
         self.wallClock = wallClock
         self.nodeID = nodeID
-        self.copySpeed = copySpeed
+        self.throttles = throttles
         self.fetchers = fetchers
         self.proposals = proposals
         self.reports = reports

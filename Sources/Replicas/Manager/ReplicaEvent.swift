@@ -13,14 +13,14 @@ enum ReplicaEvent: Sendable {
     /// The log is open and intact.
     case opened(OpenedLog, highWatermark: Offset)
     /// The log is open, but valid only up to some offset.
-    case openedDamaged(DamagedLog, highWatermark: Offset)
+    case openedCorrupt(CorruptLog, highWatermark: Offset)
     case openingFailed(LogError)
     /// A log directory has failed, not necessarily this replica's.
     case diskFailed(ReplicaDisk, LogError)
     /// The disk has become full, or has free space again.
-    case roomChanged
+    case freeSpaceChanged
     /// The controller has acknowledged the corruption report.
-    case damageKnown
+    case corruptionAcknowledged
 }
 
 extension Replica {
@@ -34,15 +34,15 @@ extension Replica {
             assign(assignment, settings: settings)
         case .opened(let opened, let highWatermark):
             open(opened, highWatermark: highWatermark)
-        case .openedDamaged(let damaged, let highWatermark):
-            repair.receive(damaged, highWatermark: highWatermark)
+        case .openedCorrupt(let corrupt, let highWatermark):
+            repair.receive(corrupt, highWatermark: highWatermark)
         case .openingFailed(let error):
             failedToOpen("\(error)")
         case .diskFailed(let disk, let error):
             reopener.directoryFailed(disk, error)
-        case .roomChanged:
-            roomChanged()
-        case .damageKnown:
+        case .freeSpaceChanged:
+            freeSpaceChanged()
+        case .corruptionAcknowledged:
             repair.reportAcknowledged()
         }
         timer.arm()

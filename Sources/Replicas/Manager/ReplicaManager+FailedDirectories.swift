@@ -22,8 +22,8 @@ extension ReplicaManager {
     }
 
     private func reopenLater(_ disk: ReplicaDisk, attempts: Int) {
-        let pause = Self.reopeningBackoff.pause(after: attempts + 1)
-        controlLoop.scheduleTask(in: TimeAmount(pause)) { [weak self] in
+        let delay = Self.reopeningBackoff.pause(after: attempts + 1)
+        controlLoop.scheduleTask(in: TimeAmount(delay)) { [weak self] in
             self?.reopen(disk, attempts: attempts + 1)
         }
     }
@@ -31,10 +31,10 @@ extension ReplicaManager {
     private func reopen(_ disk: ReplicaDisk, attempts: Int) {
         // Startup must first resolve duplicate and unassigned logs.
         guard case .done = startup else { return reopenLater(disk, attempts: attempts - 1) }
-        guard openings.begin() else { return }
+        guard pendingOperations.begin() else { return }
         // On the disk's own threads, because it may hang.
         disk.threads.run { [self] in
-            defer { openings.end() }
+            defer { pendingOperations.end() }
             do throws(LogError) {
                 try disks.reopen(disk, attempts: attempts)
                 logger.notice(

@@ -10,7 +10,7 @@ extension ReplicaManager {
         package var nodeID: NodeID
         /// The usable `log.dirs`.
         var logDirectories: [String]
-        package var unusableDirectories: [LogDirectorySurvey.Unusable] = []
+        package var unusableDirectories: [LogDirectoryScan.Unusable] = []
         /// The directory without which the broker cannot run.
         package var requiredDirectory: String?
         /// The broker's configuration, which also provides the defaults for topics.
@@ -20,7 +20,7 @@ extension ReplicaManager {
         var scrubber: LogScrubber.Options
         /// The interval between high watermark checkpoints.
         var checkpointInterval = Duration.seconds(5)
-        package var onLimitRefusal: StateLimits.RefusalHandler = { _, _ in }
+        package var onLimitRejection: StateLimits.RejectionHandler = { _, _ in }
         /// Milliseconds since 1970.
         var wallClock: @Sendable () -> Int64 = ReplicaEnvironment.systemWallClock
 

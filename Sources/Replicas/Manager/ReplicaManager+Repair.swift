@@ -11,12 +11,12 @@ extension ReplicaManager {
     /// - Parameters:
     ///   - end: where the corruption starts, if that is known.
     ///   - isCorrupt: false if reads have only failed; the log is then marked only if corruption is found.
-    func examine(
-        _ replica: Replica, _ opened: OpenedLog, damagedFrom end: Offset? = nil,
+    func verify(
+        _ replica: Replica, _ opened: OpenedLog, corruptFrom end: Offset? = nil,
         isCorrupt: Bool = true
     ) {
         onPool { [self] in
-            let outcome = Self.examine(opened, damagedFrom: end, isCorrupt: isCorrupt)
+            let outcome = Self.verify(opened, corruptFrom: end, isCorrupt: isCorrupt)
             replica.eventLoop.execute {
                 self.opened(replica, outcome.map { ($0, replica.highWatermark) })
             }
@@ -24,11 +24,11 @@ extension ReplicaManager {
     }
 
     /// - Returns: a failure when the log has to be reopened, because its folder is gone.
-    private static func examine(
-        _ opened: OpenedLog, damagedFrom end: Offset?, isCorrupt: Bool
-    ) -> Result<Opening, LogError> {
+    private static func verify(
+        _ opened: OpenedLog, corruptFrom end: Offset?, isCorrupt: Bool
+    ) -> Result<OpenResult, LogError> {
         let (log, disk) = (opened.log, opened.disk)
-        let all = DamagedLog(opened: opened, offset: log.logStartOffset)
+        let all = CorruptLog(opened: opened, offset: log.logStartOffset)
         if !disk.directory.hasFolder(log.folder), disk.directory.hasFolder(".") {
             let error = FileError("find", log.directory, code: ENOENT)
             try? log.close(clean: false)
@@ -36,47 +36,47 @@ extension ReplicaManager {
         }
         do throws(LogError) {
             // S4: marked first, so that after a restart the log is not mistaken for a valid one.
-            if isCorrupt { try log.markDamaged(at: log.logStartOffset) }
+            if isCorrupt { try log.markCorrupt(at: log.logStartOffset) }
             var end = end
             if end == nil, let (offset, error) = try log.verify() {
                 if error.isUnreadable {
-                    let unreadable = DamagedLog(opened: opened, offset: offset, readError: error)
-                    return .success(.damaged(unreadable))
+                    let unreadable = CorruptLog(opened: opened, offset: offset, readError: error)
+                    return .success(.corrupt(unreadable))
                 }
                 end = offset
             }
             guard let offset = end else {
-                try log.markSound()
-                return .success(.sound(opened))
+                try log.markHealthy()
+                return .success(.healthy(opened))
             }
-            try log.markDamaged(at: offset)
-            return .success(.damaged(DamagedLog(opened: opened, offset: offset)))
+            try log.markCorrupt(at: offset)
+            return .success(.corrupt(CorruptLog(opened: opened, offset: offset)))
         } catch {
             // The whole log is treated as corrupt, and is discarded once another replica has its records.
-            _ = disk.judge(error, during: .note)
-            return .success(.damaged(all))
+            _ = disk.handleError(error, during: .checkpoint)
+            return .success(.corrupt(all))
         }
     }
 
     /// Truncates a corrupt log and returns it to the replica; the caller has called `pendingOperations.begin`.
-    func repair(_ replica: Replica, _ damaged: DamagedLog) {
+    func repair(_ replica: Replica, _ corrupt: CorruptLog) {
         onPool { [self] in
             let failure: LogError?
             do throws(LogError) {
-                try damaged.opened.log.cutDamage(at: damaged.offset)
+                try corrupt.opened.log.truncateCorruption(at: corrupt.offset)
                 failure = nil
             } catch {
-                _ = damaged.opened.disk.judge(error, during: .note)
+                _ = corrupt.opened.disk.handleError(error, during: .checkpoint)
                 failure = error
             }
-            replica.eventLoop.execute { self.repaired(replica, damaged, failure) }
+            replica.eventLoop.execute { self.repaired(replica, corrupt, failure) }
         }
     }
 
-    private func repaired(_ replica: Replica, _ damaged: DamagedLog, _ failure: LogError?) {
+    private func repaired(_ replica: Replica, _ corrupt: CorruptLog, _ failure: LogError?) {
         let highWatermark = replica.highWatermark
         guard let failure else {
-            return opened(replica, .success((.sound(damaged.opened), highWatermark)))
+            return opened(replica, .success((.healthy(corrupt.opened), highWatermark)))
         }
         let delay = replica.reopener.backOff()
         if replica.reopener.failures == 1 {
@@ -85,7 +85,7 @@ extension ReplicaManager {
                 metadata: ["partition": "\(replica.name)", "error": "\(failure)"])
         }
         replica.eventLoop.scheduleTask(in: delay) {
-            self.opened(replica, .success((.damaged(damaged), highWatermark)))
+            self.opened(replica, .success((.corrupt(corrupt), highWatermark)))
         }
     }
 }

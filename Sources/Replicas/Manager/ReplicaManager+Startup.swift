@@ -9,7 +9,7 @@ extension ReplicaManager {
         /// No image yet.
         case new
         /// Unassigned logs are being removed; `newest` may be newer than the image that the removal uses.
-        case makingWay(newest: MetadataImage)
+        case removingUnassigned(newest: MetadataImage)
         case done
     }
 
@@ -30,30 +30,30 @@ extension ReplicaManager {
 
     /// Removes the unassigned logs, and then starts the replicas.
     func start(with image: MetadataImage) {
-        startup = .makingWay(newest: image)
-        guard openings.begin() else { return }
+        startup = .removingUnassigned(newest: image)
+        guard pendingOperations.begin() else { return }
         onPool { [self, disks, options] in
             disks.removeUnassigned { id in
                 image.partition(id)?.leader.map { $0 != options.nodeID } ?? false
             }
-            openings.end()
-            controlLoop.execute { self.wayIsMade(by: image) }
+            pendingOperations.end()
+            controlLoop.execute { self.finishStartup(by: image) }
         }
     }
 
-    private func wayIsMade(by image: MetadataImage) {
-        guard !isStopping, case .makingWay(let newest) = startup else { return }
+    private func finishStartup(by image: MetadataImage) {
+        guard !isStopping, case .removingUnassigned(let newest) = startup else { return }
         let broker = options.nodeID
         guard newest.partitions(on: broker) == image.partitions(on: broker) else {
             return start(with: newest)
         }
         startup = .done
-        settleDoubt()
-        recoveryProgress.begin(logs: newest.partitions(on: broker).count)
+        trustMetadata()
+        recoveryProgress.start(logs: newest.partitions(on: broker).count)
         // The estimate is needed only if recovery is slow.
         controlLoop.scheduleTask(in: .seconds(1)) { [self] in
-            guard !recoveryProgress.isOver else { return }
-            onPool { [self] in recoveryProgress.left(bytes: disks.bytesToCheck()) }
+            guard !recoveryProgress.isComplete else { return }
+            onPool { [self] in recoveryProgress.setRemaining(bytes: disks.bytesToCheck()) }
         }
         // A fenced broker is assigned no new replicas.
         assignedBefore = Set(newest.partitions(on: broker))

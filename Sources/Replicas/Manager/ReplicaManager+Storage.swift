@@ -24,62 +24,62 @@ extension ReplicaManager {
         recovery: RecoveryOptions = RecoveryOptions(failsIfUnreadable: true)
     ) {
         let epoch = brokerEpoch
-        var waiting: [LogOpening] = []
+        var waiting: [LogOpenRequest] = []
         for replica in replicas {
-            guard openings.begin() else { break }
+            guard pendingOperations.begin() else { break }
             folders[replica.folder] = replica.id
             let absence = LogAbsence(
                 wasAssignedBefore: assignedBefore.contains(replica.id),
                 hasUnusableDirectories: !disks.unusable.isEmpty,
                 hasLostDirectories: hasLostDirectories, mayMetadataBeOlder: mayMetadataBeOlder)
             waiting.append(
-                LogOpening(
+                LogOpenRequest(
                     replica: replica, absence: absence, brokerEpoch: epoch,
                     isAwaited: awaitedOpenings.contains(replica.id), recovery: recovery))
         }
-        let threads = waitingOpenings.add(
+        let threads = openQueue.add(
             waiting, isUrgent: isUrgent, maxThreads: pools.storage.threadCount)
-        for _ in 0..<threads { onPool { [self] in openSome() } }
+        for _ in 0..<threads { onPool { [self] in openBatch() } }
     }
 
     /// Opens a batch of queued logs, and then yields the thread to other work.
-    private func openSome() {
-        for _ in 0..<OpeningQueue.turn {
-            guard let next = waitingOpenings.next() else { return }
+    private func openBatch() {
+        for _ in 0..<LogOpenQueue.batchSize {
+            guard let next = openQueue.next() else { return }
             open(next)
         }
-        onPool { [self] in openSome() }
+        onPool { [self] in openBatch() }
     }
 
-    private func open(_ opening: LogOpening) {
+    private func open(_ opening: LogOpenRequest) {
         let replica = opening.replica
         let folder = replica.folder
         var config = LogConfig()
         replica.initialSettings.apply(to: &config)
-        let result: Result<(Opening, Offset), LogError>
+        let result: Result<(OpenResult, Offset), LogError>
         var checkedBytes = 0
         do throws(LogError) {
             // The broker is stopping, and would only close the log again.
-            guard !openings.isStopping else { throw .closed }
+            guard !pendingOperations.isStopping else { throw .closed }
             let (log, disk, report) = try disks.openLog(
                 folder, topicID: replica.id.topic, brokerEpoch: opening.brokerEpoch, config: config,
                 mayCreate: opening.absence != .offline, recovery: opening.recovery)
             // A newly created log has no recovery report.
             if report == nil, opening.absence == .lost { reportLost(replica) }
-            note(report, of: folder)
+            logRecovery(report, of: folder)
             checkedBytes = report?.checkedBytes ?? 0
             let opened = OpenedLog(log: log, disk: disk)
             let highWatermark = disk.directory.checkpoint(of: folder.name).highWatermark
-            if case .damaged(let offset, let error)? = report?.outcome {
+            if case .corrupt(let offset, let error)? = report?.outcome {
                 logger.error(
                     "a log is corrupt",
                     metadata: [
                         "partition": "\(folder)", "offset": "\(offset)", "error": "\(error)",
                     ])
-                let damaged = DamagedLog(
-                    opened: opened, offset: offset, endsThere: report?.lacksOnlyItsEnd ?? false,
+                let corrupt = CorruptLog(
+                    opened: opened, offset: offset, endsAtOffset: report?.lacksOnlyItsEnd ?? false,
                     readError: report?.readError)
-                result = .success((.damaged(damaged), highWatermark))
+                result = .success((.corrupt(corrupt), highWatermark))
             } else if let known = opening.recovery.abandoned, log.logEndOffset < known.requiredEnd {
                 logger.error(
                     "records that may be committed were lost when the log directory failed",
@@ -87,12 +87,12 @@ extension ReplicaManager {
                         "partition": "\(folder)", "from": "\(log.logEndOffset)",
                         "to": "\(known.requiredEnd)",
                     ])
-                let damaged = DamagedLog(
-                    opened: opened, offset: log.logEndOffset, endsThere: true,
+                let corrupt = CorruptLog(
+                    opened: opened, offset: log.logEndOffset, endsAtOffset: true,
                     lacksOnlyUnsynced: log.logEndOffset >= known.durableEnd)
-                result = .success((.damaged(damaged), highWatermark))
+                result = .success((.corrupt(corrupt), highWatermark))
             } else {
-                result = .success((.sound(opened), highWatermark))
+                result = .success((.healthy(opened), highWatermark))
             }
         } catch {
             if opening.absence == .lost, !disks.hasFolder(folder) { reportLost(replica) }
@@ -117,32 +117,32 @@ extension ReplicaManager {
         environment.reports.report(replica.id, .online, isLost: true)
     }
 
-    private func note(_ report: RecoveryReport?, of folder: PartitionFolder) {
+    private func logRecovery(_ report: RecoveryReport?, of folder: PartitionFolder) {
         switch report?.outcome {
         case .recovered(let truncatedBytes)? where truncatedBytes > 0:
             logger.warning(
                 "truncated an incomplete write at the end of a log",
                 metadata: ["partition": "\(folder)", "bytes": "\(truncatedBytes)"])
-        case .recovered?, .trusted?, .damaged?, nil:
+        case .recovered?, .trusted?, .corrupt?, nil:
             break
         }
     }
 
     /// The result of opening or verifying a log.
-    enum Opening: Sendable {
-        case sound(OpenedLog)
-        case damaged(DamagedLog)
+    enum OpenResult: Sendable {
+        case healthy(OpenedLog)
+        case corrupt(CorruptLog)
 
         var opened: OpenedLog {
             switch self {
-            case .sound(let opened): opened
-            case .damaged(let damaged): damaged.opened
+            case .healthy(let opened): opened
+            case .corrupt(let corrupt): corrupt.opened
             }
         }
     }
 
     /// Passes a log to its replica, unless that has closed meanwhile, and ends the pending operation.
-    func opened(_ replica: Replica, _ result: Result<(Opening, Offset), LogError>) {
+    func opened(_ replica: Replica, _ result: Result<(OpenResult, Offset), LogError>) {
         switch result {
         case .success((let opening, let highWatermark)):
             let opened = opening.opened
@@ -155,42 +155,42 @@ extension ReplicaManager {
                     attempt("close a log cleanly", opened.log.folder) { () throws(LogError) in
                         try opened.disk.directory.closeLog(opened.log)
                     }
-                    openings.end()
+                    pendingOperations.end()
                 }
             case .opening, .open, .paused, .offline:
                 environment.unreadableLogs.set(nil, for: replica.name)
                 switch opening {
-                case .sound:
+                case .healthy:
                     replica.handle(.opened(opened, highWatermark: highWatermark))
-                case .damaged(let damaged):
-                    replica.handle(.openedDamaged(damaged, highWatermark: highWatermark))
+                case .corrupt(let corrupt):
+                    replica.handle(.openedCorrupt(corrupt, highWatermark: highWatermark))
                 }
-                openings.end()
+                pendingOperations.end()
             }
         case .failure(let error):
             switch replica.phase {
             case .closed(isRemoved: true):
                 removeUnopened(replica)
             case .closed(isRemoved: false):
-                openings.end()
+                pendingOperations.end()
             case .opening, .open, .paused, .offline:
-                if !openings.isStopping {
+                if !pendingOperations.isStopping {
                     replica.handle(.openingFailed(error))
                     environment.unreadableLogs.set(
                         error.isUnreadable ? error : nil, for: replica.name)
-                    if Self.mayPass(error) { replica.reopener.reopenLater() }
+                    if Self.isRetriable(error) { replica.reopener.reopenLater() }
                 }
-                openings.end()
+                pendingOperations.end()
             }
         }
     }
 
     /// Returns whether a log that failed to open with `error` may open later without an operator.
-    private static func mayPass(_ error: LogError) -> Bool {
-        switch StorageVerdict(error, during: .open) {
-        case .tryAgain, .noRoom, .unreadable, .directoryOffline:
+    private static func isRetriable(_ error: LogError) -> Bool {
+        switch StorageErrorDecision(error, during: .open) {
+        case .retry, .diskFull, .unreadable, .directoryOffline:
             return true
-        case .refused, .replicaDamaged, .replicaOffline, .brokerStops:
+        case .rejected, .replicaCorrupt, .replicaOffline, .brokerStops:
             // Its directory has failed, and may be reopened.
             if case .offline = error { return true }
             return false
@@ -198,7 +198,7 @@ extension ReplicaManager {
     }
 
     /// Returns the retry backoff after this many failures.
-    static func pause(after failures: Int) -> TimeAmount {
+    static func backoff(after failures: Int) -> TimeAmount {
         TimeAmount(Backoff(initial: .seconds(1), limit: .seconds(10)).pause(after: failures))
     }
 
@@ -221,7 +221,7 @@ extension ReplicaManager {
             disks.removeFiles(of: leftovers, on: disk)
             // Before these operations end, or a shutdown would not wait for the next batch.
             removeLogs(on: disk)
-            for _ in logs { openings.end() }
+            for _ in logs { pendingOperations.end() }
         }
     }
 
@@ -232,7 +232,7 @@ extension ReplicaManager {
             attempt("remove a log", folder.name) { () throws(LogError) in
                 try disks.removeUnopened(folder, topicID: replica.id.topic)
             }
-            openings.end()
+            pendingOperations.end()
             controlLoop.execute { self.folderIsFree(folder) }
         }
     }
@@ -272,7 +272,9 @@ extension ReplicaManager {
                         try disk.directory.checkpoint(logs)
                     } catch {
                         // A full disk is logged when it becomes full.
-                        guard disk.judge(error, during: .note) == .noRoom else { throw error }
+                        guard disk.handleError(error, during: .checkpoint) == .diskFull else {
+                            throw error
+                        }
                     }
                 }
             }
@@ -290,7 +292,7 @@ extension ReplicaManager {
                 // Record timestamps are wall-clock times.
                 let wallClock = environment.wallClock()
                 for shard in shards {
-                    shard.eventLoop.execute { shard.retain(wallClock: wallClock) }
+                    shard.eventLoop.execute { shard.enforceRetention(wallClock: wallClock) }
                 }
             }
         }
@@ -305,13 +307,13 @@ extension ReplicaManager {
                 defer { isStopping = true }
                 checkpointTimer?.cancel()
                 retentionTimer?.cancel()
-                roomTimer?.cancel()
-                copySpeedTimer?.cancel()
+                freeSpaceTimer?.cancel()
+                throttleTimer?.cancel()
                 continuation.resume(returning: !isStopping)
             }
         }
         guard isFirst else { return }
-        openings.stop()
+        pendingOperations.stop()
         moves.stop()
         environment.fetchers.close()
         await cleaner.stop()
@@ -333,7 +335,7 @@ extension ReplicaManager {
         }
         await close(logs)
         // Logs that are still being opened or deleted are closed before their directories are.
-        await openings.ended()
+        await pendingOperations.waitUntilIdle()
         await pools.moves.shutdown()
         for disk in disks.disks { await disk.threads.shutdown() }
         await pools.storage.runAndWait { [self] in

@@ -12,19 +12,19 @@ extension ReplicaManager {
     /// Needed when the stray's topic id is unknown and no other replica has the records.
     package func useStray(named name: String) -> EventLoopFuture<Void> {
         guard let (disk, stray) = disks.stray(named: name) else {
-            return refusal(.resourceNotFound, "there is no stray log '\(name)'")
+            return failedFuture(.resourceNotFound, "there is no stray log '\(name)'")
         }
         let folder = stray.folder
         guard let replica = replica(topic: folder.topic, partition: folder.partition) else {
-            return refusal(
+            return failedFuture(
                 .unknownTopicOrPartition, "\(folder) is not assigned to broker \(options.nodeID)")
         }
         return replica.eventLoop.submit { [self] in
-            guard openings.begin() else {
+            guard pendingOperations.begin() else {
                 throw Failure(.replicaNotAvailable, "broker \(options.nodeID) is stopping")
             }
-            guard let empty = replica.giveUpEmptyLog() else {
-                openings.end()
+            guard let empty = replica.releaseEmptyLog() else {
+                pendingOperations.end()
                 throw Failure(
                     .invalidRequest, "the replica of \(folder) has records, or is being opened")
             }
@@ -36,21 +36,21 @@ extension ReplicaManager {
                         "failed to restore a stray log",
                         metadata: ["path": "\(name)", "error": "\(error)"])
                 }
-                openings.end()
+                pendingOperations.end()
                 // If the replacement failed, this reopens the old log.
                 controlLoop.execute { self.open(replica) }
             }
         }
     }
 
-    private func refusal(_ code: ErrorCode, _ reason: String) -> EventLoopFuture<Void> {
+    private func failedFuture(_ code: ErrorCode, _ reason: String) -> EventLoopFuture<Void> {
         controlLoop.makeFailedFuture(Failure(code, reason))
     }
 }
 
 extension Replica {
     /// Releases the log if it is corrupt and empty.
-    fileprivate func giveUpEmptyLog() -> OpenedLog? {
+    fileprivate func releaseEmptyLog() -> OpenedLog? {
         guard repair.corruptLog?.opened.log.byteCount == 0 else { return nil }
         // The state of this log does not apply to its replacement.
         reopener.forgetAbandonedLog()
@@ -84,7 +84,7 @@ extension ReplicaDisks {
         on disk: ReplicaDisk
     ) throws(LogError) {
         try disk.directory.claim(stray, for: topicID)
-        noteOwner(of: stray, topicID, on: disk)
+        setOwner(of: stray, topicID, on: disk)
         let leftover = try empty.disk.directory.deleteLog(empty.log)
         forget(folder)
         try empty.disk.directory.removeDeleted(leftover)

@@ -5,8 +5,6 @@ package import Logging
 package import Metadata
 package import NIOCore
 import NodeCore
-import RPC
-import Records
 import Replication
 package import Storage
 import Synchronization
@@ -39,7 +37,7 @@ package final class ReplicaManager: @unchecked Sendable {
 
     // Control loop only.
     /// The metadata that decides whether unused logs are deleted.
-    private var fates: LogFates
+    private var dispositions: LogDispositions
     /// Whether the metadata may be older than in this broker's previous run; see `LogDispositions`.
     private(set) var mayMetadataBeOlder = false
     /// Called once when `isReady` becomes true.
@@ -56,15 +54,15 @@ package final class ReplicaManager: @unchecked Sendable {
     /// The replicas that wait for the removal of a deleted topic's folder with the same name.
     var waitingForFolder: [PartitionFolder: Replica] = [:]
     /// The factories of partition listeners, by topic.
-    private var followers: [String: [MakePartitionListener]] = [:]
+    private var listenerFactories: [String: [MakePartitionListener]] = [:]
     var checkpointTimer: RepeatedTask?
     var retentionTimer: RepeatedTask?
-    var roomTimer: RepeatedTask?
-    var copySpeedTimer: RepeatedTask?
-    var isCheckingRoom = false
+    var freeSpaceTimer: RepeatedTask?
+    var throttleTimer: RepeatedTask?
+    var isCheckingFreeSpace = false
     var isStopping = false
-    let openings = ReplicaOpenings()
-    let waitingOpenings = OpeningQueue()
+    let pendingOperations = PendingLogOperations()
+    let openQueue = LogOpenQueue()
     package let moves = ReplicaMoves()
     let recoveryProgress: RecoveryProgress
 
@@ -85,8 +83,8 @@ package final class ReplicaManager: @unchecked Sendable {
     package init(
         options: Options, fileSystem: any FileSystem = .local, eventLoops: [any EventLoop],
         controlLoop: any EventLoop, connectToLeader: @escaping ConnectToLeader,
-        alterPartition: @escaping ReplicaProposals.Send,
-        reportReplicas: @escaping ReplicaReports.Send, logger: Logger
+        alterPartition: @escaping AlterPartitionManager.Send,
+        reportReplicas: @escaping ReplicaReporter.Send, logger: Logger
     ) throws(LogError) {
         invariant(!eventLoops.isEmpty, "a broker needs a data event loop")
         let brokerEpoch = BrokerEpochBox()
@@ -96,7 +94,7 @@ package final class ReplicaManager: @unchecked Sendable {
         self.logger = logger
         self.index = index
         settings = BrokerSettings(image: MetadataImage(), node: options.node)
-        fates = LogFates(broker: options.nodeID)
+        dispositions = LogDispositions(broker: options.nodeID)
         brokerEpochBox = brokerEpoch
         let allowed = FileHandles.raiseSystemLimit()
         let maxOpenFiles = min(options.node.maxOpenFiles ?? .max, max(64, allowed / 2))
@@ -107,7 +105,7 @@ package final class ReplicaManager: @unchecked Sendable {
             logger: logger)
         recoveryProgress = RecoveryProgress(logger: logger)
         pools = BrokerPools(options)
-        let measuredTopics = MeasuredNames(limit: options.node.maxMeasuredTopics)
+        let measuredTopics = MetricLabelLimiter(limit: options.node.maxMeasuredTopics)
         shards = eventLoops.map {
             ReplicaShard(
                 eventLoop: $0, maxReplicaLag: options.node.maxReplicaLag,
@@ -118,38 +116,39 @@ package final class ReplicaManager: @unchecked Sendable {
             wallClock: options.wallClock, logger: logger)
         scrubber = LogScrubber(options: options.scrubber, shards: shards, disks: disks)
         let currentEpoch: @Sendable () -> BrokerEpoch = { brokerEpoch.value.withLock { $0 } }
-        let copySpeed = CopySpeed()
-        copySpeed.limit(toHere: settings.copyRateToHere, fromHere: settings.copyRateFromHere)
+        let throttles = ReplicationThrottles()
+        throttles.setRates(
+            follower: settings.followerThrottledRate, leader: settings.leaderThrottledRate)
         environment = ReplicaEnvironment(
-            nodeID: options.nodeID, copySpeed: copySpeed,
+            nodeID: options.nodeID, throttles: throttles,
             fetchers: ReplicaFetchers(
                 eventLoops: eventLoops,
                 options: ReplicaFetcher.Options(
                     clusterID: options.clusterID, nodeID: options.nodeID,
                     maxWait: options.node.replicaFetchMaxWait,
                     maxBytes: options.node.replicaFetchMaxBytes),
-                copies: copySpeed.toHere, connect: connectToLeader, brokerEpoch: currentEpoch,
+                copies: throttles.follower, connect: connectToLeader, brokerEpoch: currentEpoch,
                 logger: logger),
-            proposals: ReplicaProposals(
+            proposals: AlterPartitionManager(
                 nodeID: options.nodeID, brokerEpoch: currentEpoch, send: alterPartition,
                 logger: logger),
-            reports: ReplicaReports(
+            reports: ReplicaReporter(
                 nodeID: options.nodeID, eventLoop: controlLoop, brokerEpoch: currentEpoch,
                 send: reportReplicas,
-                onDamageKnown: { id in
+                onCorruptionAcknowledged: { id in
                     let replica = index.value.withLock { $0.byID[id] }
-                    replica?.eventLoop.execute { replica?.handle(.damageKnown) }
+                    replica?.eventLoop.execute { replica?.handle(.corruptionAcknowledged) }
                 }, logger: logger),
             memory: options.memory,
             workers: pools.records, pool: pools.storage,
             producerExpiration: options.node.producerIDExpiration,
-            limits: StateLimits(options.node, onRefusal: options.onLimitRefusal),
+            limits: StateLimits(options.node, onRefusal: options.onLimitRejection),
             wallClock: options.wallClock, logger: logger)
         for shard in shards { shard.eventLoop.execute { shard.start() } }
         startCheckpoints()
         startRetention()
-        startRoomChecks()
-        startCopySpeed()
+        startFreeSpaceChecks()
+        startThrottleTimer()
         cleaner.start()
         scrubber.start(on: pools.scrubber)
     }
@@ -183,7 +182,7 @@ package final class ReplicaManager: @unchecked Sendable {
 
     /// Attaches a listener to each current and future local replica of `topic`.
     package func follow(topic: String, _ makeListener: @escaping MakePartitionListener) {
-        followers[topic, default: []].append(makeListener)
+        listenerFactories[topic, default: []].append(makeListener)
         let replicas = index.value.withLock { $0.byName[topic].map { Array($0.values) } ?? [] }
         for replica in replicas {
             replica.eventLoop.execute { replica.add(makeListener(replica)) }
@@ -197,41 +196,43 @@ package final class ReplicaManager: @unchecked Sendable {
     /// The first image must be caught up, because logs that are not in it are quarantined.
     package func apply(image: MetadataImage, delta: MetadataDelta) {
         guard !isStopping else { return }
-        learn(image, delta)
+        updateDispositions(image, delta)
         switch startup {
         case .new: start(with: image)
-        case .makingWay: startup = .makingWay(newest: image)
+        case .removingUnassigned: startup = .removingUnassigned(newest: image)
         case .done: update(to: image, delta, isFirst: false)
         }
     }
 
     /// Marks the metadata as possibly older than in this broker's previous run; call before the first image.
-    package func doubtMetadata() {
+    package func markMetadataStale() {
         mayMetadataBeOlder = true
-        fates.mayBeOlder = true
+        dispositions.mayBeOlder = true
     }
 
     /// Trusts removals again: all remaining logs are assigned here, so any later removal is newer than they are.
-    func settleDoubt() {
-        fates.mayBeOlder = false
-        disks.know(fates)
+    func trustMetadata() {
+        dispositions.mayBeOlder = false
+        disks.setDispositions(dispositions)
     }
 
     /// Updates the metadata that decides whether unused logs are deleted.
-    private func learn(_ image: MetadataImage, _ delta: MetadataDelta) {
-        fates.image = image
+    private func updateDispositions(_ image: MetadataImage, _ delta: MetadataDelta) {
+        dispositions.image = image
         for name in delta.removedTopics.values {
             for shard in shards { shard.traffics.forget(name) }
             shards.first?.traffics.names.forget(name)
         }
         for topic in delta.deletedTopics where !image.deletedTopics.contains(topic) {
-            fates.deletedTopics.insert(topic)
+            dispositions.deletedTopics.insert(topic)
         }
-        disks.know(fates)
-        guard case .done = startup, !delta.removedTopics.isEmpty, openings.begin() else { return }
+        disks.setDispositions(dispositions)
+        guard case .done = startup, !delta.removedTopics.isEmpty, pendingOperations.begin() else {
+            return
+        }
         onPool { [self] in
             disks.removeDeletedStrays()
-            openings.end()
+            pendingOperations.end()
         }
     }
 
@@ -273,7 +274,7 @@ package final class ReplicaManager: @unchecked Sendable {
                 replica.handle(.assigned(assignment, settings))
             }
         }
-        work.begin()
+        work.submit()
         // Last, so that no log reaches a replica before its shard knows the replica.
         open(created.urgent, isUrgent: true)
         open(created.others, isUrgent: false)
@@ -290,15 +291,15 @@ package final class ReplicaManager: @unchecked Sendable {
                 "replica.write.wait.max.ms": "\(new.maxWriteWait.milliseconds)",
                 "replica.fetch.wait.max.ms": "\(new.maxFetchWait.milliseconds)",
                 "replica.fetch.response.max.bytes": "\(new.maxFetchBytes)",
-                "follower.replication.throttled.rate": "\(new.copyRateToHere ?? .max)",
-                "leader.replication.throttled.rate": "\(new.copyRateFromHere ?? .max)",
+                "follower.replication.throttled.rate": "\(new.followerThrottledRate ?? .max)",
+                "leader.replication.throttled.rate": "\(new.leaderThrottledRate ?? .max)",
                 "cordoned.log.dirs": "\(new.cordonedDirectories.sorted().joined(separator: ","))",
             ])
         settings = new
         disks.cordon(new.cordonedDirectories)
         environment.fetchers.update(maxWait: new.maxFetchWait, maxBytes: new.maxFetchBytes)
-        environment.copySpeed.limit(
-            toHere: new.copyRateToHere, fromHere: new.copyRateFromHere)
+        environment.throttles.setRates(
+            follower: new.followerThrottledRate, leader: new.leaderThrottledRate)
         for shard in shards {
             work.add(to: shard) {
                 shard.update(maxReplicaLag: new.maxReplicaLag, maxWriteWait: new.maxWriteWait)
@@ -343,24 +344,24 @@ package final class ReplicaManager: @unchecked Sendable {
     }
 
     private func removeUnassigned(_ image: MetadataImage, _ delta: MetadataDelta) {
-        var gone = delta.changedPartitions.compactMap { id -> Replica? in
+        var removed = delta.changedPartitions.compactMap { id -> Replica? in
             guard delta.removedTopics[id.topic] == nil,
                 image.partition(id)?.replicas.contains(options.nodeID) != true
             else { return nil }
             return replica(id)
         }
         if !delta.removedTopics.isEmpty {
-            gone += allReplicas.filter { delta.removedTopics[$0.id.topic] != nil }
+            removed += allReplicas.filter { delta.removedTopics[$0.id.topic] != nil }
         }
-        guard !gone.isEmpty else { return }
-        let shown = gone.prefix(10).map(\.name).joined(separator: ", ")
+        guard !removed.isEmpty else { return }
+        let shown = removed.prefix(10).map(\.name).joined(separator: ", ")
         logger.info(
             "removing replicas that are no longer assigned to this broker",
             metadata: [
-                "count": "\(gone.count)",
-                "partitions": "\(gone.count > 10 ? shown + " ..." : shown)",
+                "count": "\(removed.count)",
+                "partitions": "\(removed.count > 10 ? shown + " ..." : shown)",
             ])
-        for replica in gone { remove(replica) }
+        for replica in removed { remove(replica) }
     }
 
     // MARK: Creating and removing replicas
@@ -378,10 +379,10 @@ package final class ReplicaManager: @unchecked Sendable {
             index.byID[id] = replica
             index.byName[topic, default: [:]][id.partition] = replica
         }
-        let followers = followers[topic] ?? []
+        let listenerFactories = listenerFactories[topic] ?? []
         work.add(to: shard) {
             shard.add(replica)
-            for makeListener in followers { replica.add(makeListener(replica)) }
+            for makeListener in listenerFactories { replica.add(makeListener(replica)) }
         }
         return replica
     }
@@ -398,7 +399,7 @@ package final class ReplicaManager: @unchecked Sendable {
         environment.reports.forget(replica.id)
         moves.cancel(replica.id)
         assignedBefore.remove(replica.id)
-        guard openings.begin() else { return }
+        guard pendingOperations.begin() else { return }
         replica.eventLoop.execute { [self] in
             switch replica.close(isRemoved: true) {
             case .log(let opened):
@@ -408,7 +409,7 @@ package final class ReplicaManager: @unchecked Sendable {
             case .nothing:
                 // A log that a storage thread holds is removed when it is returned. One that was only queued is never
                 // opened.
-                openings.end()
+                pendingOperations.end()
             }
         }
     }
@@ -423,7 +424,7 @@ private struct ShardWork {
         steps[ObjectIdentifier(shard), default: (shard, [])].steps.append(step)
     }
 
-    func begin() {
+    func submit() {
         for (shard, steps) in self.steps.values {
             shard.eventLoop.execute { for step in steps { step() } }
         }

@@ -23,12 +23,12 @@ package final class ReplicaShard: @unchecked Sendable {
         var follower: NodeID
         var disk: ObjectIdentifier
         /// Whether the reads are for adding replicas, which must not delay other reads.
-        var areCopies: Bool
+        var areThrottled: Bool
 
         init(_ read: FollowerRead) {
             follower = read.follower
             disk = ObjectIdentifier(read.disk)
-            areCopies = read.isCopy
+            areThrottled = read.isCopy
         }
     }
 
@@ -52,18 +52,18 @@ package final class ReplicaShard: @unchecked Sendable {
     private(set) var awaitingRead: [FollowerReads: Deque<FollowedPartition>] = [:]
     private var timer: RepeatedTask?
     /// The replicas with a near deadline, usually a few out of thousands.
-    private var awake: [Replica] = []
+    private var ticking: [Replica] = []
     /// The replicas with a distant deadline, such as the maximum follower lag; there may be thousands.
-    private var dozing: [Replica] = []
+    private var deferred: [Replica] = []
     /// The replicas with recent client traffic.
     private var busy: [Replica] = []
     private var ticks = 0
     private var newLeaderships: [Leadership] = []
     package let waitingFetches = WaitingFetches()
     /// The client traffic by topic, for metrics.
-    package let traffics: TopicTraffics
+    package let traffics: TopicTrafficRegistry
     /// The recent produce latencies, for the adaptive replication throttle.
-    var writeWaits = DurationHistogram.writeLatencies
+    var produceLatencies = DurationHistogram.writeLatencies
     /// The replicas to flush at the end of this event loop tick.
     private var unflushed: [Replica] = []
     private var stallDetector = StallDetector()
@@ -75,15 +75,15 @@ package final class ReplicaShard: @unchecked Sendable {
     /// The interval at which client and follower deadlines are checked.
     private static let tickInterval = TimeAmount.milliseconds(20)
     /// Deferred replicas are checked once in this many ticks; a deadline within `deferralHorizon` is never deferred.
-    private static let ticksOfDoze = 25
-    private static let nearby = Duration.seconds(1)
+    private static let ticksPerDeferral = 25
+    private static let deferralHorizon = Duration.seconds(1)
 
     /// - Parameter measuredTopics: the topics that have metrics of their own; shared by all shards.
     init(
         eventLoop: any EventLoop, maxReplicaLag: Duration, maxWriteWait: Duration,
-        measuredTopics: MeasuredNames = MeasuredNames(limit: 0)
+        measuredTopics: MetricLabelLimiter = MetricLabelLimiter(limit: 0)
     ) {
-        traffics = TopicTraffics(measuredTopics)
+        traffics = TopicTrafficRegistry(measuredTopics)
         self.eventLoop = eventLoop
         self.maxReplicaLag = maxReplicaLag
         self.maxWriteWait = maxWriteWait
@@ -99,43 +99,43 @@ package final class ReplicaShard: @unchecked Sendable {
             initialDelay: Self.tickInterval, delay: Self.tickInterval
         ) { [unowned self] _ in
             let now = self.now
-            waitingFetches.look(now: now)
+            waitingFetches.expire(now: now)
             ticks += 1
-            if ticks % Self.ticksOfDoze == 0 { endDoze() }
-            guard !awake.isEmpty else { return }
-            let replicas = awake
-            awake = []
+            if ticks % Self.ticksPerDeferral == 0 { endDeferrals() }
+            guard !ticking.isEmpty else { return }
+            let replicas = ticking
+            ticking = []
             for replica in replicas {
-                let isDeferred = replica.timer.fire(now: now, horizon: now + Self.nearby)
-                if isDeferred { dozing.append(replica) }
+                let isDeferred = replica.timer.fire(now: now, horizon: now + Self.deferralHorizon)
+                if isDeferred { deferred.append(replica) }
             }
         }
     }
 
-    private func endDoze() {
-        let replicas = dozing
-        dozing = []
+    private func endDeferrals() {
+        let replicas = deferred
+        deferred = []
         for replica in replicas { replica.timer.endDeferral() }
     }
 
     /// Checks the replica's deadlines on every tick until it has none; see `ReplicaTimer.arm`.
     func tick(_ replica: Replica) {
         eventLoop.preconditionInEventLoop()
-        awake.append(replica)
+        ticking.append(replica)
     }
 
     private func stop() {
         eventLoop.preconditionInEventLoop()
         timer?.cancel()
         timer = nil
-        awake = []
-        dozing = []
+        ticking = []
+        deferred = []
         busy = []
         replicas = [:]
     }
 
     /// Logs a new leadership: one line each for the first ten in a tick, and a count of the rest.
-    func began(_ leadership: Leadership, _ logger: Logger) {
+    func logLeadership(_ leadership: Leadership, _ logger: Logger) {
         // The controller logs new partitions.
         guard leadership.epoch > 0 else { return }
         newLeaderships.append(leadership)
@@ -160,7 +160,7 @@ package final class ReplicaShard: @unchecked Sendable {
     /// Enforces retention on every leader of this shard.
     ///
     /// - Parameter wallClock: milliseconds since 1970.
-    func retain(wallClock: Int64) {
+    func enforceRetention(wallClock: Int64) {
         eventLoop.preconditionInEventLoop()
         for replica in replicas.values { replica.retention.enforce(wallClock: wallClock) }
     }
@@ -196,7 +196,7 @@ package final class ReplicaShard: @unchecked Sendable {
         // Limited per call, because a broker failure gives thousands of logs a new epoch.
         var epochFiles = 100
         for replica in replicas.values {
-            if epochFiles > 0, replica.inService?.log.askForEpochFile() == true {
+            if epochFiles > 0, replica.inService?.log.requestEpochFile() == true {
                 epochFiles -= 1
                 replica.flusher.schedule()
             }
@@ -247,7 +247,7 @@ package final class ReplicaShard: @unchecked Sendable {
         eventLoop.preconditionInEventLoop()
         self.addresses = addresses
         self.brokers = brokers
-        for replica in replicas.values { replica.standingChanged() }
+        for replica in replicas.values { replica.updateLeaderCore() }
     }
 
     func update(maxReplicaLag: Duration, maxWriteWait: Duration) {
@@ -257,7 +257,7 @@ package final class ReplicaShard: @unchecked Sendable {
         }
         self.maxReplicaLag = maxReplicaLag
         self.maxWriteWait = maxWriteWait
-        for replica in replicas.values { replica.standingChanged() }
+        for replica in replicas.values { replica.updateLeaderCore() }
     }
 
     /// Takes a read slot if one is free; `end` releases it.
@@ -278,7 +278,7 @@ package final class ReplicaShard: @unchecked Sendable {
     }
 
     /// Queues `partition` until a slot for `read` is free.
-    func awaitTurn(of read: FollowerRead, for partition: FollowedPartition) {
+    func awaitSlot(of read: FollowerRead, for partition: FollowedPartition) {
         eventLoop.preconditionInEventLoop()
         guard !partition.isAwaitingRead else { return }
         partition.isAwaitingRead = true
@@ -303,8 +303,8 @@ package final class ReplicaShard: @unchecked Sendable {
         where followerReads[key, default: 0] < FollowerRead.limit {
             while let next = waiting.popFirst() {
                 next.isAwaitingRead = false
-                guard next.isAsking, !next.feed.isOver else { continue }
-                next.newsArrived()
+                guard next.isFetchPending, !next.feed.isClosed else { continue }
+                next.markReady()
                 break
             }
             awaitingRead[key] = waiting.isEmpty ? nil : waiting
@@ -326,7 +326,7 @@ package final class ReplicaShard: @unchecked Sendable {
         for replica in replicas {
             guard let (ticket, flusher) = replica.flusher.takeScheduled() else { continue }
             let completion: LogFlusher.Completion = { result in
-                self.note(FlushResult(replica: replica, ticket: ticket, result: result))
+                self.enqueue(FlushResult(replica: replica, ticket: ticket, result: result))
             }
             if let index = flushes.firstIndex(where: { $0.flusher === flusher }) {
                 flushes[index].tickets.append((ticket, completion))
@@ -338,16 +338,16 @@ package final class ReplicaShard: @unchecked Sendable {
     }
 
     /// Queues a flush result for the event loop; called on a flusher thread.
-    private func note(_ result: FlushResult) {
+    private func enqueue(_ result: FlushResult) {
         let isFirst = flushed.withLock { results in
             results.append(result)
             return results.count == 1
         }
         guard isFirst else { return }
-        eventLoop.execute { self.handOutFlushResults() }
+        eventLoop.execute { self.deliverFlushResults() }
     }
 
-    private func handOutFlushResults() {
+    private func deliverFlushResults() {
         let results = flushed.withLock { results in
             defer { results = [] }
             return results

@@ -9,7 +9,7 @@ import Transactions
 
 /// A broker's limits on the state that clients create, shared by its coordinators and replicas (X5).
 package final class StateLimits: Sendable {
-    package typealias RefusalHandler = @Sendable (Failure, _ setting: String) -> Void
+    package typealias RejectionHandler = @Sendable (Failure, _ setting: String) -> Void
 
     package let groups: StateQuota
     package let shareGroups: StateQuota
@@ -23,7 +23,7 @@ package final class StateLimits: Sendable {
     package let storesOwners = Atomic<Bool>(false)
     private let node: NodeConfiguration
 
-    init(_ node: NodeConfiguration, onRefusal: @escaping RefusalHandler) {
+    init(_ node: NodeConfiguration, onRefusal: @escaping RejectionHandler) {
         func quota(_ subject: String, _ setting: Setting<Int>, keepsReserve: Bool = false)
             -> StateQuota
         {

@@ -1,5 +1,4 @@
 import Essentials
-import Replication
 import Synchronization
 
 /// The committed records that this broker's replicas have truncated after unclean elections (C10).

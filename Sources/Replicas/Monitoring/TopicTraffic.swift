@@ -39,12 +39,12 @@ package final class TopicTraffic: Sendable {
 }
 
 /// The traffic of all topics on one event loop.
-package final class TopicTraffics: Sendable {
-    package let names: MeasuredNames
+package final class TopicTrafficRegistry: Sendable {
+    package let names: MetricLabelLimiter
     // A lock, because scrapes run on another thread; a replica takes it only on first use.
     private let topics = Mutex<[String: TopicTraffic]>([:])
 
-    init(_ names: MeasuredNames) {
+    init(_ names: MetricLabelLimiter) {
         self.names = names
     }
 

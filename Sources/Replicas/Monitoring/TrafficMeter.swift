@@ -9,11 +9,11 @@ final class TrafficMeter {
 
     private static let window = 60.0
     /// A replica without traffic for this long is idle.
-    private static let memory = Duration.seconds(300)
+    private static let idleTimeout = Duration.seconds(300)
 
     /// Bytes written, bytes read and requests since the last sample.
     private var counted = Traffic.zero
-    private var lastLook: MonotonicTime
+    private var lastSample: MonotonicTime
     private var lastTraffic: MonotonicTime
     private var average = Traffic.zero
     /// The fraction of `average` that is backed by samples, from 0 to 1.
@@ -23,7 +23,7 @@ final class TrafficMeter {
     /// - Parameter topic: the topic's metrics, which count the same traffic.
     init(now: MonotonicTime, topic: TopicTraffic? = nil) {
         self.topic = topic
-        lastLook = now
+        lastSample = now
         lastTraffic = now
     }
 
@@ -33,17 +33,17 @@ final class TrafficMeter {
         topic?.count(bytesIn: bytesIn, bytesOut: bytesOut)
     }
 
-    func isIdle(now: MonotonicTime) -> Bool { now - lastTraffic > Self.memory }
+    func isIdle(now: MonotonicTime) -> Bool { now - lastTraffic > Self.idleTimeout }
 
     /// Adds the counts to the averages, unless the last sample is more recent than `gap`.
-    func look(now: MonotonicTime, atLeast gap: Duration) {
-        guard now - lastLook >= gap, now > lastLook else { return }
-        let seconds = Double((now - lastLook).nanoseconds) / 1e9
+    func sample(now: MonotonicTime, atLeast gap: Duration) {
+        guard now - lastSample >= gap, now > lastSample else { return }
+        let seconds = Double((now - lastSample).nanoseconds) / 1e9
         let share = seconds / (Self.window + seconds)
         average += (counted / seconds - average) * share
         weight += (1 - weight) * share
         counted = .zero
-        lastLook = now
+        lastSample = now
     }
 
     /// The averages per second; `nil` before the first sample.

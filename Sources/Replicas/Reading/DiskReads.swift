@@ -25,7 +25,7 @@ final class DiskReads: Sendable {
     private struct State {
         var waiting: [ObjectIdentifier: Deque<Job>] = [:]
         /// The partitions with queued reads, in round-robin order.
-        var turns = Deque<ObjectIdentifier>()
+        var rotation = Deque<ObjectIdentifier>()
         var isStopped = false
     }
 
@@ -38,9 +38,9 @@ final class DiskReads: Sendable {
     }
 
     /// Performs `read` and calls `completion` on `eventLoop`, unless the read is cancelled or the broker stops first.
-    func perform<Answer>(
-        _ read: ColdRead<Answer>, of partition: ObjectIdentifier, on eventLoop: any EventLoop,
-        then completion: @escaping @Sendable (ColdRead<Answer>.Outcome) -> Void
+    func perform<Value>(
+        _ read: ColdRead<Value>, of partition: ObjectIdentifier, on eventLoop: any EventLoop,
+        then completion: @escaping @Sendable (ColdRead<Value>.Outcome) -> Void
     ) -> Ticket {
         let ticket = Ticket()
         let job = Job(ticket: ticket) {
@@ -51,7 +51,7 @@ final class DiskReads: Sendable {
             guard !state.isStopped else { return }
             let isFirst = state.waiting[partition] == nil
             state.waiting[partition, default: Deque()].append(job)
-            if isFirst { state.turns.append(partition) }
+            if isFirst { state.rotation.append(partition) }
         }
         // One pool job per read, but each job takes the next read in round-robin order.
         pool.run { [self] in
@@ -64,7 +64,7 @@ final class DiskReads: Sendable {
     func stop() async {
         state.withLock { state in
             state.waiting = [:]
-            state.turns = []
+            state.rotation = []
             state.isStopped = true
         }
         await pool.shutdown()
@@ -72,12 +72,12 @@ final class DiskReads: Sendable {
 
     private func next() -> Job? {
         state.withLock { state in
-            guard let partition = state.turns.popFirst(),
+            guard let partition = state.rotation.popFirst(),
                 var jobs = state.waiting.removeValue(forKey: partition), let job = jobs.popFirst()
             else { return nil }
             if !jobs.isEmpty {
                 state.waiting[partition] = jobs
-                state.turns.append(partition)
+                state.rotation.append(partition)
             }
             return job
         }

@@ -1,6 +1,5 @@
 package import Essentials
 import NIOCore
-import Replication
 package import Storage
 
 /// Reads a replica's log without blocking the replica's event loop.

@@ -2,7 +2,6 @@ package import Essentials
 import Logging
 package import NIOCore
 import NodeCore
-import Replication
 import Storage
 
 /// Whole, committed batches.
@@ -66,7 +65,7 @@ final class PartitionFeed: LogReader, @unchecked Sendable {
 
     /// The limit of one read, which keeps the event loop responsive.
     private static let maxBytes = 1 << 20
-    private static let retryPause = TimeAmount.seconds(1)
+    private static let retryDelay = TimeAmount.seconds(1)
 
     init(of replica: Replica, to listener: any PartitionListener, epoch: LeaderEpoch, log: Log) {
         self.replica = replica
@@ -77,7 +76,7 @@ final class PartitionFeed: LogReader, @unchecked Sendable {
     }
 
     /// Notifies the listener of the epoch, and starts delivering.
-    func begin() {
+    func start() {
         position = max(position, listener.startedLeading(replica, epoch: epoch, start: position))
         wake()
     }
@@ -111,7 +110,7 @@ final class PartitionFeed: LogReader, @unchecked Sendable {
         guard let log = replica.log, let leader = replica.leader else { return }
         position = max(position, log.logStartOffset)
         readEnd = leader.highWatermark
-        guard position < readEnd else { return tellLoaded() }
+        guard position < readEnd else { return notifyLoaded() }
         state = .reading
         read(log, at: position) { () throws(LogError) in
             try log.readCached(from: position, below: readEnd, maxBytes: Self.maxBytes)
@@ -129,7 +128,7 @@ final class PartitionFeed: LogReader, @unchecked Sendable {
         }
         // The listener may have done something that ends the epoch.
         guard case .reading = state else { return }
-        tellLoaded()
+        notifyLoaded()
         guard case .reading = state else { return }
         state = .idle
         // Otherwise the next batch is not committed as a whole, and the high watermark wakes the feed when it rises.
@@ -137,7 +136,7 @@ final class PartitionFeed: LogReader, @unchecked Sendable {
     }
 
     /// Notifies the listener, once, that it has received everything that was written before the feed started.
-    private func tellLoaded() {
+    private func notifyLoaded() {
         // G6: a coordinator serves only once it has all that earlier leaders may have committed.
         guard !isLoaded, position >= endAtStart else { return }
         isLoaded = true
@@ -156,21 +155,21 @@ final class PartitionFeed: LogReader, @unchecked Sendable {
         }
         // The error may have taken the replica out of service, which ends the epoch.
         guard case .reading = state else { return }
-        replica.eventLoop.scheduleTask(in: Self.retryPause) { self.restartRead() }
+        replica.eventLoop.scheduleTask(in: Self.retryDelay) { self.restartRead() }
     }
 }
 
 extension Replica {
     /// Restarts a listener's feed, as if this broker had just become the leader.
-    package func feedAgain(_ listener: any PartitionListener) {
+    package func restartFeed(_ listener: any PartitionListener) {
         guard let leader else { return }
         for feed in leader.feeds where feed.delivers(to: listener) { feed.end() }
         leader.feeds.removeAll { $0.delivers(to: listener) }
-        feedListeners()
+        startFeeds()
     }
 
     /// Starts a feed for each listener that has none, if this broker leads and its log is in service.
-    func feedListeners() {
+    func startFeeds() {
         for listener in listeners {
             // An earlier listener may have ended the epoch.
             guard let log, let leader else { return }
@@ -179,7 +178,7 @@ extension Replica {
                 of: self, to: listener, epoch: leader.leaderEpoch, log: log)
             // Register the feed first, so that it ends with the epoch whatever the listener does.
             leader.feeds.append(feed)
-            feed.begin()
+            feed.start()
         }
     }
 }

@@ -1,5 +1,4 @@
 package import Essentials
-import Replication
 package import Storage
 
 /// One offset lookup on a partition's leader, which may wait for the disk.
@@ -12,7 +11,7 @@ package final class ReplicaOffsets: LogReader, @unchecked Sendable {
     private let isolation: ReadIsolation
     private var completion: ((Result<OffsetOutcome, Failure>) -> Void)?
     package var suspendedRead: SuspendedRead<TimedOffset>?
-    private var newestSearch = NewestRecordSearch()
+    private var maxTimestampSearch = MaxTimestampSearch()
     private var newest: TimedOffset?
 
     /// - Parameter completion: called once, unless the lookup is cancelled.
@@ -29,7 +28,7 @@ package final class ReplicaOffsets: LogReader, @unchecked Sendable {
     }
 
     package func start() {
-        newestSearch = NewestRecordSearch()
+        maxTimestampSearch = MaxTimestampSearch()
         newest = nil
         step()
     }
@@ -51,12 +50,12 @@ package final class ReplicaOffsets: LogReader, @unchecked Sendable {
             case .latest: succeed(try latestOffset())
             case .timestamp(let timestamp): find(timestamp, below: try latestOffset(), in: log)
             case .record(let offset): find(.min, from: offset, below: try latestOffset(), in: log)
-            case .newest:
+            case .maxTimestamp:
                 let end = try latestOffset()
-                guard let question = newestSearch.question else {
+                guard let lookup = maxTimestampSearch.nextLookup else {
                     return succeed(newest?.offset, timestamp: newest?.timestamp)
                 }
-                switch question {
+                switch lookup {
                 case .last: find(.min, from: end + -1, below: end, in: log)
                 case .since(let timestamp): find(timestamp, below: end, in: log)
                 }
@@ -82,11 +81,11 @@ package final class ReplicaOffsets: LogReader, @unchecked Sendable {
     package func readFailed(_ failure: Failure) { complete(.failure(failure)) }
 
     package func readCompleted(_ found: TimedOffset?, in log: Log) {
-        guard case .newest = query else {
+        guard case .maxTimestamp = query else {
             return succeed(found?.offset, timestamp: found?.timestamp)
         }
-        if newestSearch.question != .last { newest = found ?? newest }
-        newestSearch.heard(found?.timestamp)
+        if maxTimestampSearch.nextLookup != .last { newest = found ?? newest }
+        maxTimestampSearch.record(found?.timestamp)
         step()
     }
 

@@ -1,7 +1,6 @@
 package import Essentials
 import NIOCore
 import Network
-import Replication
 package import Storage
 
 /// One read of committed batches for a consumer, which may wait for memory and the disk, but not for new records.
@@ -17,7 +16,7 @@ package final class ReplicaRead: LogReader, @unchecked Sendable {
     private let waitsForMemory: Bool
     private let owner: ObjectIdentifier
     private var completion: ((Result<FetchOutcome, Failure>) -> Void)?
-    private var share: MemoryBudget.Share?
+    private var reservation: MemoryBudget.Reservation?
     private var waiter: MemoryBudget.Waiter?
     package var suspendedRead: SuspendedRead<ReadBatches>?
 
@@ -53,12 +52,13 @@ package final class ReplicaRead: LogReader, @unchecked Sendable {
         }
         let end = replica.readableEnd(isolation)
         guard offset < end else { return readCompleted(nil, in: log) }
-        guard let share = takeMemory() else {
+        guard let reservation = reserveMemory() else {
             if !waitsForMemory { readCompleted(nil, in: log) }
             return
         }
         read(log, at: offset) { () throws(LogError) in
-            try log.readCached(from: offset, below: end, maxBytes: min(maxBytes, share.byteCount))
+            try log.readCached(
+                from: offset, below: end, maxBytes: min(maxBytes, reservation.byteCount))
         }
     }
 
@@ -67,26 +67,26 @@ package final class ReplicaRead: LogReader, @unchecked Sendable {
         completion = nil
         waiter?.cancel()
         suspendedRead?.cancel()
-        share = nil
+        reservation = nil
     }
 
-    private func takeMemory() -> MemoryBudget.Share? {
-        if let share { return share }
+    private func reserveMemory() -> MemoryBudget.Reservation? {
+        if let reservation { return reservation }
         guard waitsForMemory else {
-            share = replica.environment.memory.takeNow(maxBytes, for: owner)
-            return share
+            reservation = replica.environment.memory.takeNow(maxBytes, for: owner)
+            return reservation
         }
-        let taken = replica.environment.memory.take(maxBytes, for: owner) { share in
+        let taken = replica.environment.memory.take(maxBytes, for: owner) { reservation in
             self.replica.eventLoop.execute {
                 guard self.completion != nil else { return }
-                self.share = share
+                self.reservation = reservation
                 self.start()
             }
         }
         switch taken {
-        case .share(let share):
-            self.share = share
-            return share
+        case .share(let reservation):
+            self.reservation = reservation
+            return reservation
         case .waits(let waiter):
             self.waiter = waiter
             return nil
@@ -109,8 +109,8 @@ package final class ReplicaRead: LogReader, @unchecked Sendable {
             outcome.batches = batches.bytes
             outcome.end = batches.end
             outcome.lastEpoch = log.epoch(before: batches.end)
-            outcome.share = share
-            share?.resize(to: batches.bytes.readableBytes)
+            outcome.reservation = reservation
+            reservation?.resize(to: batches.bytes.readableBytes)
         }
         if isolation == .committed, let end = outcome.end {
             do throws(LogError) {
@@ -125,7 +125,7 @@ package final class ReplicaRead: LogReader, @unchecked Sendable {
     private func complete(_ result: Result<FetchOutcome, Failure>) {
         let completion = completion
         self.completion = nil
-        share = nil
+        reservation = nil
         completion?(result)
     }
 }

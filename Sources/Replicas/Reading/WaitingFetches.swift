@@ -4,7 +4,7 @@ package import Essentials
 package protocol WaitingFetch: AnyObject {
     var deadline: MonotonicTime { get }
     /// Returns whether the fetch must not wait any longer.
-    func isOver(now: MonotonicTime) -> Bool
+    func shouldExpire(now: MonotonicTime) -> Bool
     /// Completes the fetch with the records that are available.
     func expire()
 }
@@ -15,7 +15,7 @@ package protocol WaitingFetch: AnyObject {
 package final class WaitingFetches {
     private var fetches: [ObjectIdentifier: any WaitingFetch] = [:]
     /// The earliest time at which a fetch must be checked.
-    private var nextLook = MonotonicTime.zero
+    private var nextCheck = MonotonicTime.zero
 
     /// The longest delay before readers learn that the broker's status has changed.
     private static let interval = Duration.milliseconds(500)
@@ -24,19 +24,19 @@ package final class WaitingFetches {
 
     package func add(_ fetch: some WaitingFetch) {
         fetches[ObjectIdentifier(fetch)] = fetch
-        nextLook = min(nextLook, fetch.deadline)
+        nextCheck = min(nextCheck, fetch.deadline)
     }
 
     package func remove(_ fetch: some WaitingFetch) { fetches[ObjectIdentifier(fetch)] = nil }
 
-    func look(now: MonotonicTime) {
-        guard now >= nextLook, !fetches.isEmpty else { return }
-        nextLook = now + Self.interval
+    func expire(now: MonotonicTime) {
+        guard now >= nextCheck, !fetches.isEmpty else { return }
+        nextCheck = now + Self.interval
         for fetch in Array(fetches.values) {
-            if fetch.isOver(now: now) {
+            if fetch.shouldExpire(now: now) {
                 fetch.expire()
             } else {
-                nextLook = min(nextLook, fetch.deadline)
+                nextCheck = min(nextCheck, fetch.deadline)
             }
         }
     }

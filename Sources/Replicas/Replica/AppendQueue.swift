@@ -1,5 +1,4 @@
 import Essentials
-import NIOCore
 import Storage
 
 /// Holds back writes that cannot be appended yet, and keeps them in order.

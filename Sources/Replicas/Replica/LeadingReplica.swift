@@ -19,7 +19,7 @@ package final class LeadingReplica: @unchecked Sendable {
     var earliestWriteDeadline = MonotonicTime.distantFuture
 
     /// The fetch offset of the last batches sent to each follower.
-    var served: [NodeID: Offset] = [:]
+    var lastServedOffsets: [NodeID: Offset] = [:]
     /// The followers' latest fetch state.
     private var followers: [FollowedPartition] = []
     var purges = PurgeGuard()
@@ -61,8 +61,8 @@ package final class LeadingReplica: @unchecked Sendable {
     /// Queues `write` in offset order until it is replicated or durable.
     func wait(_ write: PendingWrite, in queue: WriteQueue) {
         // A duplicate batch may end at any earlier offset.
-        let place = self[keyPath: queue].lastIndex { $0.end <= write.end }.map { $0 + 1 } ?? 0
-        self[keyPath: queue].insert(write, at: place)
+        let index = self[keyPath: queue].lastIndex { $0.end <= write.end }.map { $0 + 1 } ?? 0
+        self[keyPath: queue].insert(write, at: index)
         earliestWriteDeadline = min(earliestWriteDeadline, write.deadline)
     }
 
@@ -102,7 +102,9 @@ package final class LeadingReplica: @unchecked Sendable {
 
     // MARK: Followers
 
-    package func follower(_ id: NodeID) -> FollowedPartition? { followers.first { $0.follower == id } }
+    package func follower(_ id: NodeID) -> FollowedPartition? {
+        followers.first { $0.follower == id }
+    }
 
     /// Registers a follower for updates, replacing its entry from an earlier stream.
     func add(_ follower: FollowedPartition) {
@@ -115,32 +117,32 @@ package final class LeadingReplica: @unchecked Sendable {
     }
 
     /// Returns when the follower last confirmed that it is alive and that its reported position is current.
-    func lastHeard(of follower: NodeID) -> MonotonicTime? {
-        self.follower(follower)?.feed.stream.heardAt
+    func lastContact(of follower: NodeID) -> MonotonicTime? {
+        self.follower(follower)?.feed.stream.lastContact
     }
 
     /// Returns the in-sync followers with recent contact, sorted by id; the others may be about to leave the ISR.
-    package func followersInTouch(now: MonotonicTime) -> [NodeID] {
+    package func responsiveFollowers(now: MonotonicTime) -> [NodeID] {
         core.assignment.isr.filter { follower in
-            lastHeard(of: follower).map { now - $0 < Self.longestSilence } ?? false
+            lastContact(of: follower).map { now - $0 < Self.contactTimeout } ?? false
         }.sorted()
     }
 
-    private static let longestSilence = Duration.seconds(2)
+    private static let contactTimeout = Duration.seconds(2)
 
     /// Schedules a check for data to send to each follower.
     func wakeFollowers() {
-        for follower in followers { follower.newsArrived() }
+        for follower in followers { follower.markReady() }
     }
 
-    func tellHighWatermark() {
+    func notifyHighWatermark() {
         for follower in followers { follower.highWatermarkMoved() }
     }
 
     /// Asks the followers whose progress the core has reset after a metadata change to report it again.
-    func askForgottenFollowers() {
-        for follower in followers where !core.hasHeard(of: follower.follower) {
-            follower.newsArrived()
+    func requestMissingProgress() {
+        for follower in followers where !core.hasProgress(of: follower.follower) {
+            follower.markReady()
         }
     }
 
@@ -157,7 +159,7 @@ package final class FollowingReplica: @unchecked Sendable {
 
     var core: PartitionFollower
     /// The reason for the last logged replication failure.
-    var lastComplaint: String?
+    var lastWarning: String?
 
     init(_ core: PartitionFollower) {
         self.core = core

@@ -30,7 +30,7 @@ struct LogReopener: ReplicaComponent {
     /// Counts a failure to open or repair the log, and returns the delay before the next attempt.
     func backOff() -> TimeAmount {
         replica.reopenState.failures += 1
-        return ReplicaManager.pause(after: failures)
+        return ReplicaManager.backoff(after: failures)
     }
 
     func resetBackoff() {
@@ -69,7 +69,8 @@ struct LogReopener: ReplicaComponent {
     /// Reopens the log after a backoff.
     func reopenLater() {
         eventLoop.scheduleTask(in: backOff()) {
-            guard let manager = replica.manager, case .unopened(let damage)? = replica.outage?.place
+            guard let manager = replica.manager,
+                case .unopened(let corruption)? = replica.outage?.location
             else { return }
             let abandoned = replica.reopenState.abandoned
             let leads = assignment?.leader == environment.nodeID
@@ -77,10 +78,12 @@ struct LogReopener: ReplicaComponent {
             // lacks, and would not detect others at the same offset and epoch (P6). The controller ends the epoch when
             // it receives the offline report.
             if abandoned != nil, leads { return reopenLater() }
-            replica.updateOutage(.away(damage))
+            replica.updateOutage(.onStorageThread(corruption))
             // S15: the log may end at an unreadable batch only if another broker leads and can resend the rest.
-            let givesUp = failures >= Self.maxFailedReads && assignment?.leader != nil && !leads
-            let recovery = RecoveryOptions(failsIfUnreadable: !givesUp, abandoned: abandoned)
+            let skipsUnreadable =
+                failures >= Self.maxFailedReads && assignment?.leader != nil && !leads
+            let recovery = RecoveryOptions(
+                failsIfUnreadable: !skipsUnreadable, abandoned: abandoned)
             manager.controlLoop.execute {
                 manager.open([replica], isUrgent: true, recovery: recovery)
             }
@@ -89,9 +92,9 @@ struct LogReopener: ReplicaComponent {
 
     /// Closes a log that was waiting for a repair because of `error`, and retries opening all of it.
     func reopenUnreadableLog(after error: LogError) {
-        guard let manager = replica.manager, manager.openings.begin() else { return }
+        guard let manager = replica.manager, manager.pendingOperations.begin() else { return }
         guard let log = replica.repair.takeCorruptLog()?.opened.log else {
-            return manager.openings.end()
+            return manager.pendingOperations.end()
         }
         environment.onPool {
             try? log.close(clean: false)
@@ -122,14 +125,15 @@ struct LogReopener: ReplicaComponent {
     }
 
     private func reread(_ file: UnreadableFile, of log: Log, after error: LogError, failures: Int) {
-        eventLoop.scheduleTask(in: ReplicaManager.pause(after: failures)) {
+        eventLoop.scheduleTask(in: ReplicaManager.backoff(after: failures)) {
             guard replica.log === log else { return stopRereading() }
             environment.onPool {
                 var file = file
                 let isUnreadable = file.isStillUnreadable()
                 eventLoop.execute { [file] in
                     guard isUnreadable, replica.log === log else { return stopRereading() }
-                    guard failures + 1 >= Self.maxFailedReads, !replica.isLastHolder else {
+                    guard failures + 1 >= Self.maxFailedReads, !replica.isLastAvailableReplica
+                    else {
                         return reread(file, of: log, after: error, failures: failures + 1)
                     }
                     stopRereading()

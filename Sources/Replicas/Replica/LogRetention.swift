@@ -57,7 +57,7 @@ package struct LogRetention: ReplicaComponent {
             let policy = replica.settings.retention, !policy.removesNothing
         else { return }
         // S10: retention removes only segments below the high watermark.
-        let scan = opened.log.survey(below: leader.highWatermark)
+        let scan = opened.log.retentionSnapshot(below: leader.highWatermark)
         guard !scan.isEmpty else { return }
         replica.retentionState.isScanning = true
         opened.disk.threads.run {
@@ -68,7 +68,7 @@ package struct LogRetention: ReplicaComponent {
         }
     }
 
-    private func scanned(_ scan: RetentionSurvey, _ result: Result<Offset?, LogError>) {
+    private func scanned(_ scan: RetentionSnapshot, _ result: Result<Offset?, LogError>) {
         replica.retentionState.isScanning = false
         // If another broker leads by now, it enforces retention itself.
         guard let log, leader != nil else { return }
@@ -138,7 +138,7 @@ package struct LogRetention: ReplicaComponent {
     /// Completes the deletions whose log start offset has reached every in-sync replica.
     func confirmDeletions() {
         guard let leader, !leader.deletions.isEmpty else { return }
-        let reached = leader.core.leastLogStart
+        let reached = leader.core.lowWatermark
         for deletion in takeDeletions(of: leader, where: { $0.start <= reached }) {
             deletion.completion(.success(leader.core.logStartOffset))
         }
@@ -193,10 +193,10 @@ package struct LogRetention: ReplicaComponent {
         to start: Offset, _ completion: @escaping (Result<Void, LogError>) -> Void = { _ in }
     ) {
         replica.retentionState.queued.append(Request(start: start, completion: completion))
-        beginAdvance()
+        startNextAdvance()
     }
 
-    private func beginAdvance() {
+    private func startNextAdvance() {
         let requests = replica.retentionState.queued
         guard !isAdvancing, let start = requests.map(\.start).max() else { return }
         replica.retentionState.running = requests
@@ -230,7 +230,7 @@ package struct LogRetention: ReplicaComponent {
     private func checkpointed(_ ticket: LogStartTicket, _ result: Result<Void, LogError>) {
         guard let log else { return endAdvance(.failure(.closed)) }
         if case .failure(let error) = result {
-            replica.storageFailed(error, during: .note)
+            replica.storageFailed(error, during: .checkpoint)
             return endAdvance(result)
         }
         let old = log.logStartOffset
@@ -264,7 +264,7 @@ package struct LogRetention: ReplicaComponent {
                 metadata: ["partition": "\(name)", "error": "\(error)"])
         }
         for request in ended { request.completion(result) }
-        beginAdvance()
+        startNextAdvance()
         guard !isAdvancing else { return }
         let waiters = replica.retentionState.idleWaiters
         replica.retentionState.idleWaiters = []
@@ -280,13 +280,13 @@ package struct LogRetention: ReplicaComponent {
         // A full disk needs the space at once; reads of these files have to start over.
         let delay = TimeAmount.nanoseconds(
             disk?.isFull == true ? 0 : replica.settings.fileDeleteDelay.nanoseconds)
-        let attempt: @Sendable (String, () throws(LogError) -> Void) -> Void = { what, body in
+        let attempt: @Sendable (String, () throws(LogError) -> Void) -> Void = { action, body in
             do throws(LogError) {
                 try body()
             } catch {
                 // Recovery removes the files at the next start.
                 environment.logger.error(
-                    "failed to \(what) old segments",
+                    "failed to \(action) old segments",
                     metadata: ["partition": "\(name)", "error": "\(error)"])
             }
         }

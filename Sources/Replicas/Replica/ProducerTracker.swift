@@ -49,7 +49,7 @@ struct ProducerExpiry {
 package struct ProducerTracker: ReplicaComponent {
     struct State {
         fileprivate var active: ActiveProducers
-        fileprivate var refused = RefusedBatches()
+        fileprivate var rejected = RejectedBatches()
         /// `nil` until the log has been opened.
         fileprivate var expiry: ProducerExpiry?
         /// The schedule of evictions; `nil` while there are no producers, and during an outage.
@@ -86,19 +86,19 @@ package struct ProducerTracker: ReplicaComponent {
     // MARK: Writes
 
     /// Records that a client's batches were rejected; see `RejectedBatches`.
-    package func refused(_ batches: ByteBuffer, of principal: Principal, with failure: Failure) {
+    package func rejected(_ batches: ByteBuffer, of principal: Principal, with failure: Failure) {
         guard failure.code?.isRetriable == true,
             let header = try? RecordBatchHeader(batches, at: batches.readerIndex),
             header.producerID >= 0, !hasBatches(of: header.producerID)
         else { return }
-        replica.producerState.refused.add(header, of: principal, now: shard.now)
+        replica.producerState.rejected.add(header, of: principal, now: shard.now)
     }
 
     /// Rejects batches that would overtake a rejected one, or exceed the principal's quota of producer ids.
     func admit(_ headers: [RecordBatchHeader], of principal: Principal) throws(Failure) {
         // T2: an unknown producer may start with any sequence, so the log would not notice the gap.
         if let header = headers.first,
-            replica.producerState.refused.isOvertaking(header, of: principal, now: shard.now),
+            replica.producerState.rejected.isOvertaking(header, of: principal, now: shard.now),
             !hasBatches(of: header.producerID)
         {
             // Every client retries this error, in the order of its batches.
@@ -120,7 +120,8 @@ package struct ProducerTracker: ReplicaComponent {
     /// Charges the producers of appended batches to `principal`.
     func charge(_ headers: [RecordBatchHeader], to principal: Principal) {
         for header in headers where header.producerID >= 0 {
-            replica.producerState.active.wrote(header.producerID, as: principal, now: shard.now)
+            replica.producerState.active.recordWrite(
+                header.producerID, as: principal, now: shard.now)
         }
     }
 
@@ -133,7 +134,7 @@ package struct ProducerTracker: ReplicaComponent {
 
     /// Removes the state of idle producers when that is due; call it periodically.
     func expire(now: MonotonicTime) {
-        replica.producerState.refused.expire(now: now)
+        replica.producerState.rejected.expire(now: now)
         evict(now: now)
         guard var expiry = replica.producerState.expiry, now >= expiry.nextPass, let log else {
             return

@@ -1,6 +1,5 @@
 import Essentials
 import Logging
-import Metadata
 import NIOCore
 import Replication
 import Storage
@@ -8,7 +7,7 @@ import Storage
 /// A snapshot of a log that could be compacted.
 struct CompactionCandidate: Sendable {
     let replica: Replica
-    var survey: CompactionSurvey
+    var snapshot: CompactionSnapshot
     let policy: CompactionPolicy
     /// See `CompactionOptions.purgeLimit`.
     let purgeLimit: Offset
@@ -34,11 +33,11 @@ extension Replica {
         // Only durable records supersede others, and the topic may have no other reason to flush.
         if log.durableOffset < highWatermark { flusher.schedule() }
         // S9: compaction stays below the last stable offset.
-        let survey = log.compactionSurvey(
+        let snapshot = log.compactionSnapshot(
             below: log.lastStableOffset(highWatermark: highWatermark),
             committedEnd: highWatermark)
         return CompactionCandidate(
-            replica: self, survey: survey, policy: policy,
+            replica: self, snapshot: snapshot, policy: policy,
             purgeLimit: leader?.purges.limit(brokers: shard.brokers, now: shard.now) ?? .max)
     }
 
@@ -58,16 +57,16 @@ extension Replica {
         }
     }
 
-    func compacted(to offset: Offset, _ survey: CompactionSurvey) {
+    func compacted(to offset: Offset, _ snapshot: CompactionSnapshot) {
         eventLoop.preconditionInEventLoop()
-        log?.compacted(to: offset, survey)
+        log?.compacted(to: offset, snapshot)
     }
 
     /// Handles a compaction error, and returns whether it should be reported and retried.
-    func compactionFailed(_ survey: CompactionSurvey, _ error: LogError) -> Bool {
+    func compactionFailed(_ snapshot: CompactionSnapshot, _ error: LogError) -> Bool {
         eventLoop.preconditionInEventLoop()
         // The files may have been truncated or removed meanwhile.
-        guard let log, !log.isOutdated(survey) else { return false }
+        guard let log, !log.isOutdated(snapshot) else { return false }
         storageFailed(error)
         return offlineReason == nil
     }

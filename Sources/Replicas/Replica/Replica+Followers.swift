@@ -6,7 +6,7 @@ import Replication
 import Storage
 
 /// A leader's fetch response to one follower for one partition.
-package struct FollowerAnswer: Sendable {
+package struct FollowerResponse: Sendable {
     enum Content: Sendable {
         case batches(ByteBuffer)
         case diverging(EpochEnd)
@@ -32,10 +32,10 @@ package struct FollowerAnswer: Sendable {
     var hasMore: Bool
     var content: Content
     /// The id of the fetch that this responds to; see `FollowerUpdate`.
-    var question: UInt64 = 0
+    var fetchID: UInt64 = 0
 
     static func failure(_ id: TopicPartition, _ fetch: FollowerFetch, _ code: ErrorCode) -> Self {
-        FollowerAnswer(
+        FollowerResponse(
             id: id, leaderEpoch: fetch.leaderEpoch, fetchOffset: fetch.position,
             highWatermark: 0, logStartOffset: 0, hasMore: false, content: .failed(code))
     }
@@ -43,35 +43,35 @@ package struct FollowerAnswer: Sendable {
 
 extension Replica {
     /// Records a follower's position; returns a response only if the fetch is rejected or the logs diverge.
-    func followerFetched(_ fetch: FollowerFetch) -> FollowerAnswer? {
+    func followerFetched(_ fetch: FollowerFetch) -> FollowerResponse? {
         eventLoop.preconditionInEventLoop()
         guard let log, let leader else {
             return .failure(
                 id, fetch, offlineReason == nil ? .notLeaderOrFollower : .kafkaStorageError)
         }
-        var verdict = FetchVerdict.serve
+        var decision = FollowerFetchDecision.serve
         withLeader { core in
-            let (judged, effects) = core.fetched(
+            let (result, effects) = core.fetched(
                 fetch,
                 epochEnd: { epoch in
                     let end = log.endOffset(for: epoch)
                     return EpochEnd(epoch: end.epoch, endOffset: end.endOffset)
                 }, now: shard.now)
-            verdict = judged
+            decision = result
             return effects
         }
         if !leader.deletions.isEmpty { retention.confirmDeletions() }
-        switch verdict {
+        switch decision {
         case .serve:
             leader.purges.fetched(fetch, purgeableEnd: leader.purgeableEnd, now: shard.now)
             return nil
         case .diverging(let end):
-            var answer = FollowerAnswer.failure(id, fetch, .offsetOutOfRange)
-            answer.content = .diverging(end)
-            return answer
-        case .refused(let refusal):
+            var response = FollowerResponse.failure(id, fetch, .offsetOutOfRange)
+            response.content = .diverging(end)
+            return response
+        case .refused(let rejection):
             let code: ErrorCode =
-                switch refusal {
+                switch rejection {
                 case .fencedLeaderEpoch: .fencedLeaderEpoch
                 case .unknownLeaderEpoch: .unknownLeaderEpoch
                 case .notAReplica: .unknownTopicOrPartition
@@ -80,28 +80,28 @@ extension Replica {
                 case .unknownBrokerEpoch: .replicaNotAvailable
                 case .offsetOutOfRange: .offsetOutOfRange
                 }
-            var answer = FollowerAnswer.failure(id, fetch, code)
-            answer.logStartOffset = log.logStartOffset
-            return answer
+            var response = FollowerResponse.failure(id, fetch, code)
+            response.logStartOffset = log.logStartOffset
+            return response
         }
     }
 
     /// Returns the response for a waiting follower, or `nil` while there is nothing to send.
-    func news(for follower: FollowedPartition, maxBytes: Int) -> FollowerAnswer? {
+    func response(for follower: FollowedPartition, maxBytes: Int) -> FollowerResponse? {
         let fetch = follower.fetch
         guard let log, let leader, leader.follower(follower.follower) === follower else {
             return .failure(id, fetch, .notLeaderOrFollower)
         }
         // The core has reset this follower's progress; the error makes the follower report it again.
-        guard leader.core.hasHeard(of: follower.follower) else {
+        guard leader.core.hasProgress(of: follower.follower) else {
             return .failure(id, fetch, .replicaNotAvailable)
         }
-        guard leader.core.hasNews(for: fetch) else { return nil }
-        var answer = FollowerAnswer(
+        guard leader.core.hasUpdate(for: fetch) else { return nil }
+        var response = FollowerResponse(
             id: id, leaderEpoch: leader.leaderEpoch, fetchOffset: fetch.position,
             highWatermark: leader.highWatermark, logStartOffset: log.logStartOffset,
             hasMore: false, content: .batches(ByteBuffer()))
-        guard log.logEndOffset > fetch.position else { return answer }
+        guard log.logEndOffset > fetch.position else { return response }
         guard repair.failure(at: fetch.position) == nil else {
             return .failure(id, fetch, .kafkaStorageError)
         }
@@ -109,26 +109,26 @@ extension Replica {
             guard let batches = try batches(for: fetch, of: leader, from: log, maxBytes: maxBytes)
             else {
                 // The records follow after the disk read; the high watermark need not wait for them.
-                return leader.highWatermark > fetch.highWatermark ? answer : nil
+                return leader.highWatermark > fetch.highWatermark ? response : nil
             }
             guard mayContinue(fetch, with: batches, from: leader) else {
-                answer.content = .purged
-                return answer
+                response.content = .purged
+                return response
             }
-            answer.hasMore = batches.end < log.logEndOffset
-            answer.content = .batches(batches.bytes)
+            response.hasMore = batches.end < log.logEndOffset
+            response.content = .batches(batches.bytes)
             try checkRepeated(fetch, batches.bytes, by: leader)
         } catch {
             storageFailed(error, readingAt: fetch.position)
             environment.logger.debug(
                 "failed to read for a follower",
                 metadata: ["partition": "\(name)", "error": "\(error)"])
-            var failure = FollowerAnswer.failure(id, fetch, error.code)
+            var failure = FollowerResponse.failure(id, fetch, error.code)
             // The follower restarts there if its offset is out of range.
             failure.logStartOffset = log.logStartOffset
             return failure
         }
-        return answer
+        return response
     }
 
     /// P24: a follower passes a purged tombstone or marker only if its log cannot hold the records that it deleted.
@@ -156,9 +156,9 @@ extension Replica {
         _ fetch: FollowerFetch, _ bytes: ByteBuffer, by leader: LeadingReplica
     ) throws(LogError) {
         guard bytes.readableBytes > 0 else { return }
-        let last = leader.served.updateValue(fetch.position, forKey: fetch.follower)
+        let last = leader.lastServedOffsets.updateValue(fetch.position, forKey: fetch.follower)
         guard last == fetch.position else { return }
-        let flaw = bytes.withUnsafeReadableBytes { bytes -> RecordError? in
+        let corruption = bytes.withUnsafeReadableBytes { bytes -> RecordError? in
             var rest = bytes[...]
             do throws(RecordError) {
                 while !rest.isEmpty {
@@ -174,8 +174,9 @@ extension Replica {
                 return error
             }
         }
-        guard let flaw else { return }
-        throw .corruptBatch(segment: "\(name) from offset \(fetch.position)", position: 0, flaw)
+        guard let corruption else { return }
+        throw .corruptBatch(
+            segment: "\(name) from offset \(fetch.position)", position: 0, corruption)
     }
 
     /// Returns the batches at the follower's position; `nil` while they have to be read from the disk.
@@ -185,7 +186,7 @@ extension Replica {
         let earlier = leader.followerReads[fetch.follower]
         let suspended = earlier?.position == fetch.position ? earlier?.suspended : nil
         if suspended?.isReady == false { return nil }
-        forgetRead(for: fetch.follower, of: leader)
+        discardRead(for: fetch.follower, of: leader)
         let step: LogRead<ReadBatches>
         if let resumed = try suspended?.resume(on: self) {
             step = resumed
@@ -208,23 +209,23 @@ extension Replica {
             follower: follower, position: fetch.position, disk: opened.disk,
             isCopy: leader.core.isCopying(follower))
         guard shard.begin(read) else {
-            if let waiting = leader.follower(follower) { shard.awaitTurn(of: read, for: waiting) }
+            if let waiting = leader.follower(follower) { shard.awaitSlot(of: read, for: waiting) }
             return
         }
         leader.followerReads[follower] = read
         read.suspended = SuspendedRead(step, from: opened, of: self, queue: ObjectIdentifier(self))
         { _ in
-            leader.follower(follower)?.newsArrived()
+            leader.follower(follower)?.markReady()
             // The follower may never fetch the result.
-            self.eventLoop.scheduleTask(in: FollowerRead.keptFor) {
+            self.eventLoop.scheduleTask(in: FollowerRead.retention) {
                 if leader.followerReads[follower] === read {
-                    self.forgetRead(for: follower, of: leader)
+                    self.discardRead(for: follower, of: leader)
                 }
             }
         }
     }
 
-    func forgetRead(for follower: NodeID, of leader: LeadingReplica) {
+    func discardRead(for follower: NodeID, of leader: LeadingReplica) {
         guard let read = leader.followerReads.removeValue(forKey: follower) else { return }
         read.suspended?.cancel()
         shard.end(read)
@@ -243,7 +244,7 @@ final class FollowerRead: @unchecked Sendable {
     static let maxBytes = 4 << 20
     /// Bounds memory: the reads per follower, event loop and disk, plus as many for replicas that are being added.
     static let limit = 2
-    static let keptFor = TimeAmount.seconds(10)
+    static let retention = TimeAmount.seconds(10)
 
     init(follower: NodeID, position: Offset, disk: ReplicaDisk, isCopy: Bool) {
         self.follower = follower

@@ -8,12 +8,12 @@ import Storage
 
 /// A leader's fetch response for one partition, together with the fetch that it responds to.
 struct FollowerDelivery: Sendable {
-    typealias Content = FollowerAnswer.Content
+    typealias Content = FollowerResponse.Content
 
     var replica: Replica
-    var question: UInt64
+    var fetchID: UInt64
     /// The position that was fetched.
-    var asked: PartitionFollower.Position
+    var requested: PartitionFollower.Position
     var leaderEpoch: LeaderEpoch
     var fetchOffset: Offset
     var highWatermark: Offset
@@ -26,7 +26,7 @@ struct FollowerDelivery: Sendable {
 }
 
 /// The result of applying a `FollowerDelivery`.
-enum FollowerReceipt {
+enum FollowerAppendResult {
     /// The replica's new position; `isUnsynced` if a flush or an advance of the log start offset is pending.
     case moved(PartitionFollower.Position, isUnsynced: Bool)
     /// Nothing changed, or the replica no longer follows in that epoch.
@@ -39,7 +39,7 @@ enum FollowerReceipt {
 
 extension Replica {
     /// Applies a leader's fetch response.
-    func receive(_ delivery: FollowerDelivery) -> FollowerReceipt {
+    func receive(_ delivery: FollowerDelivery) -> FollowerAppendResult {
         eventLoop.preconditionInEventLoop()
         switch phase {
         case .offline: return repair.probeCompleted(delivery)
@@ -48,7 +48,7 @@ extension Replica {
         case .opening, .closed: return .ignored
         case .open(let opened, .following(let follower)):
             // P9: ignore a response to a fetch of an earlier leader epoch.
-            guard follower.leaderEpoch == delivery.asked.leaderEpoch else { return .ignored }
+            guard follower.leaderEpoch == delivery.requested.leaderEpoch else { return .ignored }
             return receive(delivery, for: follower, opened)
         case .open: return .ignored
         }
@@ -56,7 +56,7 @@ extension Replica {
 
     private func receive(
         _ delivery: FollowerDelivery, for follower: FollowingReplica, _ opened: OpenedLog
-    ) -> FollowerReceipt {
+    ) -> FollowerAppendResult {
         let log = opened.log
         var delivery = delivery
         if case .batches(let bytes) = delivery.content {
@@ -72,13 +72,13 @@ extension Replica {
             return .full
         }
         guard let content = content(of: delivery) else { return .failed }
-        let answer = PartitionFollower.Answer(
+        let response = PartitionFollower.Response(
             leaderEpoch: delivery.leaderEpoch, fetchOffset: delivery.fetchOffset,
-            lastFetchedEpoch: delivery.asked.lastFetchedEpoch,
+            lastFetchedEpoch: delivery.requested.lastFetchedEpoch,
             highWatermark: delivery.highWatermark, logStartOffset: delivery.logStartOffset,
             content: content)
         let action = follower.core.received(
-            answer,
+            response,
             epochEnd: { epoch in
                 let end = log.endOffset(for: epoch)
                 return EpochEnd(epoch: end.epoch, endOffset: end.endOffset)
@@ -86,13 +86,13 @@ extension Replica {
         do throws(LogError) {
             return try perform(action, delivery, for: follower, log)
         } catch {
-            if followingFailed(error) == .noRoom { return .full }
+            if followingFailed(error) == .diskFull { return .full }
             return .failed
         }
     }
 
     /// Updates the fetcher's throttling, because a new replica can join and leave the ISR within one leader epoch.
-    func tellWhetherCopying() {
+    func updateFetcherThrottling() {
         guard let follower, let assignment else { return }
         environment.fetchers.update(
             id, leader: follower.leader, isCopying: assignment.isCopying(environment.nodeID))
@@ -100,16 +100,16 @@ extension Replica {
 
     /// Handles a storage error while applying a fetch response.
     @discardableResult
-    func followingFailed(_ error: LogError) -> StorageVerdict {
-        let verdict = storageFailed(error)
+    func followingFailed(_ error: LogError) -> StorageErrorDecision {
+        let decision = storageFailed(error)
         // A full disk is logged when it becomes full.
-        if offlineReason == nil, verdict != .noRoom {
-            complain("replication failed; retrying", "\(error)")
+        if offlineReason == nil, decision != .diskFull {
+            warnOnce("replication failed; retrying", "\(error)")
         }
-        return verdict
+        return decision
     }
 
-    private func content(of delivery: FollowerDelivery) -> PartitionFollower.Answer.Content? {
+    private func content(of delivery: FollowerDelivery) -> PartitionFollower.Response.Content? {
         switch delivery.content {
         case .diverging(let end):
             return .diverging(end)
@@ -125,7 +125,7 @@ extension Replica {
             do throws(RecordError) {
                 return .batches(try Self.summary(of: bytes))
             } catch {
-                refuse("\(error)")
+                reject("\(error)")
                 return nil
             }
         }
@@ -157,7 +157,7 @@ extension Replica {
     private func perform(
         _ action: PartitionFollower.Action, _ delivery: FollowerDelivery,
         for follower: FollowingReplica, _ log: Log
-    ) throws(LogError) -> FollowerReceipt {
+    ) throws(LogError) -> FollowerAppendResult {
         if case .purged = delivery.content, case .restart = action {
             environment.logger.warning(
                 """
@@ -166,13 +166,13 @@ extension Replica {
                 """,
                 metadata: ["partition": "\(name)", "logEndOffset": "\(log.logEndOffset)"])
         } else if let lost = follower.core.committedRecordsLost(by: action) {
-            noteLoss(of: lost, to: follower)
+            reportLoss(of: lost, to: follower)
         }
         switch action {
         case .ignore:
             return .ignored
         case .refuse(let violation):
-            refuse("\(violation)")
+            reject("\(violation)")
             return .failed
         case .nothingNew:
             break
@@ -180,8 +180,8 @@ extension Replica {
             guard case .batches(let bytes) = delivery.content else { return .ignored }
             guard appends.isReady(log) else { return .failed }
             let offsets = try log.appendAsFollower(
-                bytes, leaderEpoch: delivery.asked.leaderEpoch)
-            follower.lastComplaint = nil
+                bytes, leaderEpoch: delivery.requested.leaderEpoch)
+            follower.lastWarning = nil
             follower.core.appended(to: offsets.upperBound, lastEpoch: log.latestEpoch)
             timer.arm()
         case .truncate(let end):
@@ -189,10 +189,10 @@ extension Replica {
             let mayLackRecords =
                 settings.compaction != nil
                 && end < max(follower.highWatermark, log.firstDirtyOffset)
-            return cut(mayLackRecords ? .restart(at: log.logStartOffset) : .truncate(to: end))
+            return truncate(mayLackRecords ? .restart(at: log.logStartOffset) : .truncate(to: end))
         // P7: followers truncate where the leader epochs diverge, never to the high watermark.
         case .restart(let start):
-            return cut(.restart(at: start))
+            return truncate(.restart(at: start))
         }
         let isUnsynced =
             settings.flushPolicy == .commit
@@ -217,14 +217,14 @@ extension Replica {
         }
     }
 
-    private func refuse(_ reason: String) {
-        complain("rejected the leader's batches; fetching them again", reason)
+    private func reject(_ reason: String) {
+        warnOnce("rejected the leader's batches; fetching them again", reason)
     }
 
     /// Logs a replication failure, once until an append succeeds or the reason changes.
-    private func complain(_ message: Logger.Message, _ reason: String) {
-        guard follower?.lastComplaint != reason else { return }
-        follower?.lastComplaint = reason
+    private func warnOnce(_ message: Logger.Message, _ reason: String) {
+        guard follower?.lastWarning != reason else { return }
+        follower?.lastWarning = reason
         environment.logger.warning(
             message, metadata: ["partition": "\(name)", "reason": "\(reason)"])
     }

@@ -26,7 +26,7 @@ extension Replica {
     /// - Parameter onTicket: receives a handle for cancellation if the batches are validated on a worker thread.
     package func produce(
         _ batches: ByteBuffer, from connection: ObjectIdentifier, acks: Acknowledgement,
-        timeout: Duration, terms: WriteTerms = WriteTerms(),
+        timeout: Duration, options: AppendOptions = AppendOptions(),
         onTicket: @escaping (RecordWorkers.Ticket) -> Void = { _ in },
         completion: @escaping (Result<ProduceOutcome, Failure>) -> Void
     ) {
@@ -34,10 +34,12 @@ extension Replica {
         let start = shard.now
         appends.whenReady { [self] in
             check(
-                batches, from: connection, acks: acks, timeout: timeout, terms: terms,
+                batches, from: connection, acks: acks, timeout: timeout, options: options,
                 onTicket: onTicket
             ) { [shard] result in
-                if case .success = result, acks != .none { shard.writeWaits.add(shard.now - start) }
+                if case .success = result, acks != .none {
+                    shard.produceLatencies.add(shard.now - start)
+                }
                 completion(result)
             }
         }
@@ -45,38 +47,39 @@ extension Replica {
 
     private func check(
         _ batches: ByteBuffer, from connection: ObjectIdentifier, acks: Acknowledgement,
-        timeout: Duration, terms: WriteTerms,
+        timeout: Duration, options: AppendOptions,
         onTicket: (RecordWorkers.Ticket) -> Void,
         completion: @escaping (Result<ProduceOutcome, Failure>) -> Void
     ) {
         let wallClock = environment.wallClock()
-        var rules = settings.appendRules(at: wallClock)
-        rules.maxDecompressedBytes = min(rules.maxDecompressedBytes, environment.workers.maxBytes)
+        var validator = settings.batchValidator(at: wallClock)
+        validator.maxDecompressedBytes = min(
+            validator.maxDecompressedBytes, environment.workers.maxBytes)
         do throws(Failure) {
             // Fail before decompressing batches that cannot be written anyway.
             let target = try writable(acks)
             if !appends.isValidating(for: connection),
                 let checked = try Self.checked({ () throws(RecordError) in
-                    try rules.applyIfCheap(to: batches)
+                    try validator.applyIfCheap(to: batches)
                 })
             {
                 try write(
                     checked, to: target, at: wallClock, acks: acks, timeout: timeout,
-                    terms: terms, completion: completion)
+                    options: options, completion: completion)
                 return
             }
         } catch {
-            producers.refused(batches, of: terms.principal, with: error)
+            producers.rejected(batches, of: options.principal, with: error)
             completion(.failure(error))
             return
         }
         appends.validationStarted(for: connection)
         let bound = NIOLoopBound(completion, eventLoop: eventLoop)
         let ticket = environment.workers.perform(
-            for: connection, maxBytes: rules.maxDecompressedBytes, on: eventLoop
-        ) { [rules] in
+            for: connection, maxBytes: validator.maxDecompressedBytes, on: eventLoop
+        ) { [validator] in
             Result { () throws(Failure) in
-                try Self.checked { () throws(RecordError) in try rules.apply(to: batches) }
+                try Self.checked { () throws(RecordError) in try validator.apply(to: batches) }
             }
         } then: { [self] result in
             appends.validationEnded(for: connection)
@@ -88,9 +91,9 @@ extension Replica {
                     }
                     try write(
                         try result.get(), to: try writable(acks), at: wallClock, acks: acks,
-                        timeout: timeout, terms: terms, completion: bound.value)
+                        timeout: timeout, options: options, completion: bound.value)
                 } catch {
-                    producers.refused(batches, of: terms.principal, with: error)
+                    producers.rejected(batches, of: options.principal, with: error)
                     bound.value(.failure(error))
                 }
             }
@@ -105,7 +108,7 @@ extension Replica {
             return try check()
         } catch {
             var failure = Failure(error.code, "\(error)")
-            failure.refusedRecords = error.records
+            failure.rejectedRecords = error.records
             throw failure
         }
     }
@@ -114,16 +117,16 @@ extension Replica {
     private func write(
         _ checked: (batches: ByteBuffer, headers: [RecordBatchHeader]),
         to target: (log: Log, leader: LeadingReplica), at wallClock: Int64, acks: Acknowledgement,
-        timeout: Duration, terms: WriteTerms,
+        timeout: Duration, options: AppendOptions,
         completion: @escaping (Result<ProduceOutcome, Failure>) -> Void
     ) throws(Failure) {
-        let (batches, headers) = try meet(
-            terms, checked.batches, checked.headers, in: target.log, of: target.leader)
-        try producers.admit(headers, of: terms.principal)
+        let (batches, headers) = try applyOptions(
+            options, checked.batches, checked.headers, in: target.log, of: target.leader)
+        try producers.admit(headers, of: options.principal)
         let write = try append(
             batches, headers, to: target.log, of: target.leader, at: wallClock,
-            timeout: timeout, terms: terms, completion: completion)
-        producers.charge(headers, to: terms.principal)
+            timeout: timeout, options: options, completion: completion)
+        producers.charge(headers, to: options.principal)
         confirm(write, acks: acks, as: target.leader)
     }
 
@@ -162,7 +165,7 @@ extension Replica {
         case .all:
             // P16: no acks=all below min ISR. Nothing is appended yet, so the write certainly fails.
             if leader.core.isBelowMinISR {
-                if inService.disk.isFull { throw noRoom() }
+                if inService.disk.isFull { throw diskFullError() }
                 throw Failure(
                     .notEnoughReplicas,
                     "\(name) has \(leader.core.assignment.isr.count) in-sync replicas and acks=all needs"
@@ -175,7 +178,7 @@ extension Replica {
 
     private func append(
         _ stored: ByteBuffer, _ headers: [RecordBatchHeader], to log: Log,
-        of leader: LeadingReplica, at wallClock: Int64, timeout: Duration, terms: WriteTerms,
+        of leader: LeadingReplica, at wallClock: Int64, timeout: Duration, options: AppendOptions,
         completion: @escaping (Result<ProduceOutcome, Failure>) -> Void
     ) throws(Failure) -> PendingWrite {
         let admission: ProducerStates.Admission
@@ -183,22 +186,22 @@ extension Replica {
         var start = end
         do throws(LogError) {
             admission = try log.admit(
-                headers, markersKeepEpoch: terms.transactionalID != nil && !terms.addsPartition)
+                headers, markersKeepEpoch: options.transactionalID != nil && !options.addsPartition)
             if admission.duplicates < headers.count {
-                try inService?.disk.checkHasRoom()
+                try inService?.disk.checkNotFull()
                 let offsets = try log.appendAsLeader(
                     stored, headers, after: admission.duplicates, leaderEpoch: leader.leaderEpoch)
                 (start, end) = (offsets.lowerBound, offsets.upperBound)
                 traffic.record(bytesIn: stored.readableBytes)
                 withLeader {
-                    $0.appended(to: end, lastHeard: leader.lastHeard, now: shard.now)
+                    $0.appended(to: end, lastContact: leader.lastContact, now: shard.now)
                 }
             } else {
                 // T1: a duplicate is not appended again, but it may not be committed yet.
                 end = admission.endOffset ?? end
             }
         } catch {
-            if storageFailed(error) == .noRoom { throw noRoom() }
+            if storageFailed(error) == .diskFull { throw diskFullError() }
             throw Failure(error.code, "nothing was written to \(name): \(error)")
         }
         let appendTime = admission.firstOffset == nil ? wallClock : admission.timestamp
@@ -217,7 +220,7 @@ extension Replica {
     @discardableResult
     package func checkWritable() throws(Failure) -> (log: Log, leader: LeadingReplica) {
         let target = try writable(.all)
-        if inService?.disk.isFull == true { throw noRoom() }
+        if inService?.disk.isFull == true { throw diskFullError() }
         guard appends.isReady(target.log) else {
             throw Failure(
                 .leaderNotAvailable, "the active segment of \(name) is being loaded; retry shortly")
@@ -235,7 +238,7 @@ extension Replica {
         }
         let write = try append(
             batch, [header], to: target.log, of: target.leader, at: header.maxTimestamp,
-            timeout: .zero, terms: WriteTerms()
+            timeout: .zero, options: AppendOptions()
         ) { _ in }
         if let leader, write.end > highWatermark {
             leader.commitAwaited(to: write.end, now: shard.now)

@@ -56,7 +56,7 @@ extension Replica {
         }
         try check(currentLeaderEpoch, against: leaderEpoch)
         // Only the leader can tell that an offset is out of range.
-        if leader == nil, offset > highWatermark { throw isBehind(offset) }
+        if leader == nil, offset > highWatermark { throw laggingError(offset) }
         guard offset >= log.logStartOffset, offset <= log.logEndOffset else {
             throw Failure(
                 .offsetOutOfRange,
@@ -91,14 +91,15 @@ extension Replica {
     /// Returns an error if this follower may miss new commits; always `nil` on a leader.
     ///
     /// - Parameter isUnconfirmed: whether no controller has confirmed this broker within the session timeout.
-    package func doubt(now: MonotonicTime, isUnconfirmed: Bool) -> Failure? {
+    package func stalenessError(now: MonotonicTime, isUnconfirmed: Bool) -> Failure? {
         guard leader == nil, let follower, let assignment else { return nil }
         let reason: String
         if isUnconfirmed {
             reason = "has lost contact with the controllers"
         } else if !assignment.isr.contains(environment.nodeID) {
             reason = "is not in sync"
-        } else if environment.fetchers.silence(of: follower.leader, now: now) > Self.leaderPatience
+        } else if environment.fetchers.timeDisconnected(of: follower.leader, now: now)
+            > Self.leaderContactTimeout
         {
             reason = "has lost contact with the leader"
         } else {
@@ -112,10 +113,10 @@ extension Replica {
     }
 
     /// How long a follower may be disconnected from its leader before it redirects readers.
-    private static let leaderPatience = Duration.seconds(1)
+    private static let leaderContactTimeout = Duration.seconds(1)
 
     /// Returns a follower's error for a read beyond its high watermark.
-    package func isBehind(_ offset: Offset) -> Failure {
+    package func laggingError(_ offset: Offset) -> Failure {
         Failure(
             .offsetNotAvailable,
             "the replica of \(name) on broker \(environment.nodeID) has high watermark"

@@ -9,7 +9,7 @@ import Storage
 /// Starting, resuming and ending a role; each leader epoch gets a new core.
 extension Replica {
     /// Ends the current role and starts the one that `assignment` gives this broker.
-    func take(_ assignment: PartitionAssignment) {
+    func assumeRole(_ assignment: PartitionAssignment) {
         guard case .open(_, let role) = phase else { return }
         setRole(.idle)
         end(role)
@@ -24,7 +24,7 @@ extension Replica {
             }
             return waitForLaterEpoch(than: log, assignment, previousRole: role)
         }
-        if case .aheadOfMetadata = role { correctStanding() }
+        if case .aheadOfMetadata = role { reportStateIfChanged() }
         if case .leading = role, assignment.leader != environment.nodeID { traffic.reset() }
         if assignment.leader == environment.nodeID {
             lead(assignment, log)
@@ -62,11 +62,11 @@ extension Replica {
             highWatermark: highWatermark, now: shard.now)
         log.assignEpoch(assignment.leaderEpoch, startOffset: log.logEndOffset)
         setRole(.leading(LeadingReplica(core)))
-        shard.began(
+        shard.logLeadership(
             ReplicaShard.Leadership(
                 partition: name, epoch: assignment.leaderEpoch, logEndOffset: log.logEndOffset),
             environment.logger)
-        feedListeners()
+        startFeeds()
         withLeader { $0.start(now: shard.now) }
         if log.durableOffset < log.logEndOffset { flusher.schedule() }
     }
@@ -100,21 +100,21 @@ extension Replica {
         guard let assignment else { return }
         guard let before, before.leaderEpoch == assignment.leaderEpoch,
             before.leader == assignment.leader
-        else { return take(assignment) }
+        else { return assumeRole(assignment) }
         switch role {
         case .idle, .aheadOfMetadata:
             break
         case .leading(let leader):
             log.assignEpoch(assignment.leaderEpoch, startOffset: log.logEndOffset)
-            standingChanged()
+            updateLeaderCore()
             if assignment != before { apply(assignment) }
             madeDurable(to: durableEnd)
             for feed in leader.feeds { feed.wake() }
-            feedListeners()
+            startFeeds()
         case .following:
             madeDurable(to: durableEnd)
             reportFetchPosition()
-            tellWhetherCopying()
+            updateFetcherThrottling()
         }
         flusher.releaseWaiters(upTo: durableEnd)
         leader?.wakeFollowers()
@@ -132,7 +132,7 @@ extension Replica {
             failWrites(of: leader, leaderLost(), alsoAwaitingDisk: true)
             wakeReaders(below: nil)
             for follower in Array(leader.followerReads.keys) {
-                forgetRead(for: follower, of: leader)
+                discardRead(for: follower, of: leader)
             }
             leader.endFollowers()
             retention.failDeletions(of: leader)
@@ -194,7 +194,7 @@ extension Replica {
     }
 
     /// Passes changed broker states or settings to the leader's core.
-    func standingChanged() {
+    func updateLeaderCore() {
         guard leader != nil else { return }
         let configuration = leaderConfiguration
         withLeader {
@@ -205,7 +205,7 @@ extension Replica {
     /// Passes an assignment of the same leader epoch to the leader's core.
     func apply(_ assignment: PartitionAssignment) {
         withLeader { $0.apply(assignment, now: shard.now) }
-        leader?.askForgottenFollowers()
+        leader?.requestMissingProgress()
     }
 
     /// Steps the leader's core and performs the effects.
@@ -218,7 +218,7 @@ extension Replica {
                 leader.confirmWrites(below: end)
                 wakeReaders(below: end)
                 for feed in leader.feeds { feed.wake() }
-                leader.tellHighWatermark()
+                leader.notifyHighWatermark()
             case .fellBelowMinISR:
                 failWrites(
                     of: leader,

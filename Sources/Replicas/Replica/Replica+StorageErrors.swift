@@ -7,28 +7,30 @@ extension Replica {
     /// Handles an error of this replica's log; `offset` is the unreadable record, if known.
     @discardableResult
     func storageFailed(
-        _ error: LogError, during work: StorageVerdict.Work = .use, readingAt offset: Offset? = nil
-    ) -> StorageVerdict {
+        _ error: LogError, during work: StorageErrorDecision.Operation = .use,
+        readingAt offset: Offset? = nil
+    ) -> StorageErrorDecision {
         eventLoop.preconditionInEventLoop()
-        let verdict =
-            inService?.disk.judge(error, during: work) ?? StorageVerdict(error, during: work)
-        switch verdict {
-        case .refused, .tryAgain, .noRoom:
+        let decision =
+            inService?.disk.handleError(error, during: work)
+            ?? StorageErrorDecision(error, during: work)
+        switch decision {
+        case .rejected, .retry, .diskFull:
             break
         case .unreadable:
             reopener.foundUnreadable(error)
-        case .replicaDamaged:
+        case .replicaCorrupt:
             repair.foundCorruption("\(error)", readingAt: offset)
         case .replicaOffline, .directoryOffline, .brokerStops:
             goOffline("\(error)")
         }
-        return verdict
+        return decision
     }
 
     /// Handles a failed read, and returns the error for the client.
     package func readFailed(_ error: LogError, at offset: Offset? = nil) -> Failure {
-        let verdict = storageFailed(error, readingAt: offset)
-        guard verdict == .replicaDamaged, offlineReason == nil else {
+        let decision = storageFailed(error, readingAt: offset)
+        guard decision == .replicaCorrupt, offlineReason == nil else {
             return Failure(error.code, "\(error)")
         }
         if let offset, let known = repair.failure(at: offset) { return known }
@@ -42,7 +44,7 @@ extension Replica {
     }
 
     /// Whether no other broker leads, and no other member of the ISR or ELR is active.
-    var isLastHolder: Bool {
+    var isLastAvailableReplica: Bool {
         guard let assignment, assignment.leader ?? environment.nodeID == environment.nodeID else {
             return false
         }

@@ -7,7 +7,7 @@ import Storage
 package import Transactions
 
 /// The options and preconditions of a write.
-package struct WriteTerms: Sendable, Equatable {
+package struct AppendOptions: Sendable, Equatable {
     /// The transactional id whose open transaction the records belong to.
     package var transactionalID: String?
     /// Whether the leader adds the partition to the transaction (KIP-890); otherwise the producer has done so.
@@ -21,7 +21,11 @@ package struct WriteTerms: Sendable, Equatable {
     /// The principal that is charged for producer ids that are new to the partition.
     package var principal = Principal.anonymous
 
-    package init(transactionalID: String? = nil, addsPartition: Bool = true, producer: ProducerEpoch? = nil, expectedEnd: Offset? = nil, expectedLastSequence: Int32? = nil, principal: Principal = Principal.anonymous) {
+    package init(
+        transactionalID: String? = nil, addsPartition: Bool = true, producer: ProducerEpoch? = nil,
+        expectedEnd: Offset? = nil, expectedLastSequence: Int32? = nil,
+        principal: Principal = Principal.anonymous
+    ) {
         self.transactionalID = transactionalID
         self.addsPartition = addsPartition
         self.producer = producer
@@ -38,7 +42,7 @@ extension Replica {
     /// transaction.
     ///
     /// - Parameter askCoordinator: requests the number of the open transaction, unless the leader knows it already.
-    package func enlist(
+    package func verifyTransaction(
         _ producer: ProducerEpoch, of transactionalID: String,
         askCoordinator: @escaping (TransactionGate.Entry, ServiceCall<Int64>) -> Void,
         then next: @escaping (Failure?) -> Void
@@ -47,8 +51,8 @@ extension Replica {
         guard let leader else { return next(unavailable()) }
         let entry = TransactionGate.Entry(
             transactionalID: transactionalID, producer: producer, participant: .partition(id))
-        leader.admission.admit(entry) { [self] answered in
-            askCoordinator(entry, ServiceCall(node: self, on: eventLoop, answered))
+        leader.admission.admit(entry) { [self] completion in
+            askCoordinator(entry, ServiceCall(node: self, on: eventLoop, completion))
         } then: { [self] result in
             guard case .failure(let error) = result else { return next(nil) }
             // Producers do not expect coordinator errors or `PRODUCER_FENCED` from a partition.
@@ -63,31 +67,32 @@ extension Replica {
     }
 
     /// Checks a write's preconditions just before the append, and assigns sequence numbers if `options` ask for that.
-    func meet(
-        _ terms: WriteTerms, _ batches: ByteBuffer, _ headers: [RecordBatchHeader], in log: Log,
+    func applyOptions(
+        _ options: AppendOptions, _ batches: ByteBuffer, _ headers: [RecordBatchHeader],
+        in log: Log,
         of leader: LeadingReplica
     ) throws(Failure) -> (ByteBuffer, [RecordBatchHeader]) {
-        if let end = terms.expectedEnd, end != log.logEndOffset {
+        if let end = options.expectedEnd, end != log.logEndOffset {
             throw Failure(
                 .offsetOutOfRange,
                 "nothing was written: \(name) ends at offset \(log.logEndOffset), not at \(end)")
         }
         var (batches, headers) = (batches, headers)
-        if let producer = terms.producer {
+        if let producer = options.producer {
             let known = log.producerStates.producers[producer.id]
             let last =
                 known.flatMap { $0.epoch == producer.epoch ? $0.batches.last?.lastSequence : nil }
                 ?? -1
-            if let expected = terms.expectedLastSequence, expected != last {
+            if let expected = options.expectedLastSequence, expected != last {
                 throw Failure(
                     .outOfOrderSequenceNumber,
                     "nothing was written: the last sequence of producer \(producer.id) in \(name) is \(last),"
                         + " not \(expected)")
             }
-            RecordBatches.number(
+            RecordBatches.setProducerState(
                 &batches, producerID: producer.id, producerEpoch: producer.epoch,
                 baseSequence: ProducerSequence.advance(last, by: 1),
-                isTransactional: terms.transactionalID != nil)
+                isTransactional: options.transactionalID != nil)
             guard headers.count == 1,
                 let header = try? RecordBatchHeader(batches, at: batches.readerIndex)
             else {
@@ -97,7 +102,7 @@ extension Replica {
         }
         for header in headers where header.isTransactional {
             // T9: no coordinator would end an unknown transaction, so the last stable offset would never advance.
-            guard let transactionalID = terms.transactionalID else {
+            guard let transactionalID = options.transactionalID else {
                 throw Failure(
                     .invalidTransactionState,
                     "nothing was written to \(name): transactional records need a transactional id"
@@ -155,7 +160,7 @@ extension Replica {
                 producerID: producer.id, in: marker.participant, number: marker.number)
         else { return }
         do throws(LogError) {
-            try inService?.disk.checkHasRoom()
+            try inService?.disk.checkNotFull()
             let outcome = try log.appendMarker(
                 TransactionMarker(
                     marker.decision.commits ? .commit : .abort,
@@ -165,12 +170,12 @@ extension Replica {
                 timestamp: environment.wallClock(), leaderEpoch: leader.leaderEpoch)
             guard case .appended(let offsets) = outcome else { return }
             withLeader {
-                $0.appended(to: offsets.upperBound, lastHeard: leader.lastHeard, now: shard.now)
+                $0.appended(to: offsets.upperBound, lastContact: leader.lastContact, now: shard.now)
             }
         } catch {
             // A later producer epoch is admitted only when no earlier transaction is open, so this is a duplicate.
             if case .producer(.staleEpoch) = error { return }
-            if storageFailed(error) == .noRoom { throw noRoom() }
+            if storageFailed(error) == .diskFull { throw diskFullError() }
             throw Failure(error.code, "no marker was written to \(name): \(error)")
         }
     }
@@ -184,7 +189,9 @@ package struct Marker: Sendable {
     package var number: Int64
     package var coordinatorEpoch: Int32
 
-    package init(participant: Participant, decision: Decision, number: Int64, coordinatorEpoch: Int32) {
+    package init(
+        participant: Participant, decision: Decision, number: Int64, coordinatorEpoch: Int32
+    ) {
         self.participant = participant
         self.decision = decision
         self.number = number

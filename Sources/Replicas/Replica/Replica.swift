@@ -38,7 +38,7 @@ package final class Replica: @unchecked Sendable {
     var appendState = AppendQueue.State()
     var flushState = ReplicaFlusher.State()
     var retentionState = LogRetention.State()
-    var repairState = CorruptionRepair.State()
+    var repairState = LogRepairer.State()
     var reopenState = LogReopener.State()
     var producerState: ProducerTracker.State
     var trafficState = ReplicaTraffic.State()
@@ -121,7 +121,7 @@ package final class Replica: @unchecked Sendable {
         case .paused(let role, let before) where !opened.disk.hasFailed:
             if let end = role.logEndOffset, end != log.logEndOffset {
                 // The disk did not return what was written to it.
-                let corrupt = DamagedLog(opened: opened, offset: min(end, log.logEndOffset))
+                let corrupt = CorruptLog(opened: opened, offset: min(end, log.logEndOffset))
                 return repair.receive(corrupt, highWatermark: self.highWatermark)
             }
             enter(.open(opened, role))
@@ -147,9 +147,9 @@ package final class Replica: @unchecked Sendable {
             environment.logger.info("replica online again", metadata: ["partition": "\(name)"])
             environment.reports.report(id, .online)
         } else {
-            correctStanding()
+            reportStateIfChanged()
         }
-        if let assignment { take(assignment) }
+        if let assignment { assumeRole(assignment) }
     }
 
     // MARK: Leaving service
@@ -174,7 +174,7 @@ package final class Replica: @unchecked Sendable {
             return .gone
         case .open(let opened, let role):
             guard !retention.isBusy else { return .busy }
-            guard let manager, manager.openings.begin() else { return .gone }
+            guard let manager, manager.pendingOperations.begin() else { return .gone }
             enter(.paused(role, assignedBefore: assignment))
             return .paused(opened, highWatermark: highWatermark)
         }
@@ -185,23 +185,23 @@ package final class Replica: @unchecked Sendable {
         eventLoop.preconditionInEventLoop()
         switch phase {
         case .open(let opened, _) where opened.disk.hasFailed: reopener.abandon(opened, reason)
-        case .open(let opened, _): leaveService(reason, .here(opened, .none))
+        case .open(let opened, _): leaveService(reason, .held(opened, .none))
         // The replica recovers when the storage thread returns the log.
-        case .opening, .paused: leaveService(reason, .away(.none))
+        case .opening, .paused: leaveService(reason, .onStorageThread(.none))
         case .offline, .closed: break
         }
     }
 
     func failedToOpen(_ reason: String) {
         guard let outage else { return leaveService(reason, .unopened(.none)) }
-        updateOutage(.unopened(outage.damage))
+        updateOutage(.unopened(outage.corruption))
     }
 
     /// Takes this replica out of service and reports that to the controller.
-    func leaveService(_ reason: String, _ place: ReplicaOutage.Place) {
+    func leaveService(_ reason: String, _ location: ReplicaOutage.Location) {
         eventLoop.preconditionInEventLoop()
         let role = phase.role
-        enter(.offline(ReplicaOutage(reason: reason, place: place)))
+        enter(.offline(ReplicaOutage(reason: reason, location: location)))
         environment.logger.error(
             "replica offline: its log is unusable",
             metadata: ["partition": "\(name)", "reason": "\(reason)"])
@@ -210,14 +210,14 @@ package final class Replica: @unchecked Sendable {
     }
 
     /// Records where the log of an offline replica is now.
-    func updateOutage(_ place: ReplicaOutage.Place) {
+    func updateOutage(_ location: ReplicaOutage.Location) {
         guard let outage else { return }
-        enter(.offline(ReplicaOutage(reason: outage.reason, place: place)))
+        enter(.offline(ReplicaOutage(reason: outage.reason, location: location)))
     }
 
     private func reportOutage() {
         guard let outage else { return }
-        environment.reports.report(id, outage.isDamaged ? .damaged : .offline)
+        environment.reports.report(id, outage.isCorrupt ? .corrupt : .offline)
     }
 
     /// Ends all service, and returns what the caller must close or delete.
@@ -237,11 +237,11 @@ package final class Replica: @unchecked Sendable {
         case .offline(let outage):
             repair.cancelProbe()
             rest =
-                switch outage.place {
-                case .here(let opened, _): .log(opened)
-                case .damaged(let damaged, _, _): .log(damaged.opened)
+                switch outage.location {
+                case .held(let opened, _): .log(opened)
+                case .corrupt(let corrupt, _, _): .log(corrupt.opened)
                 case .unopened: .unopened
-                case .away: .nothing
+                case .onStorageThread: .nothing
                 }
         }
         enter(.closed(isRemoved: isRemoved))
@@ -270,17 +270,17 @@ package final class Replica: @unchecked Sendable {
         switch phase {
         case .open(let opened, let role):
             settings.apply(to: &opened.log.config)
-            correctStanding()
+            reportStateIfChanged()
             if old?.leaderEpoch != newAssignment.leaderEpoch || old?.leader != newAssignment.leader
             {
-                take(newAssignment)
+                assumeRole(newAssignment)
             } else {
                 switch role {
                 case .idle, .aheadOfMetadata: break
                 case .leading:
-                    standingChanged()
+                    updateLeaderCore()
                     apply(newAssignment)
-                case .following: tellWhetherCopying()
+                case .following: updateFetcherThrottling()
                 }
                 if startsRequiringFlush { flushAndReport() }
             }
@@ -288,7 +288,7 @@ package final class Replica: @unchecked Sendable {
             // The controller may have missed the report, for example during a controller failover.
             let local = environment.nodeID
             if newAssignment.leader == local || newAssignment.isr.contains(local)
-                || (outage.isDamaged && newAssignment.leader != nil
+                || (outage.isCorrupt && newAssignment.leader != nil
                     && newAssignment.eligibleLeaderReplicas.contains(local))
                 || !newAssignment.offlineReplicas.contains(local)
             {
@@ -310,6 +310,6 @@ package final class Replica: @unchecked Sendable {
             return
         }
         listeners.append(listener)
-        feedListeners()
+        startFeeds()
     }
 }

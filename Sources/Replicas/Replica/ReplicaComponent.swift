@@ -1,4 +1,3 @@
-import Essentials
 import NIOCore
 import Replication
 import Storage
@@ -26,7 +25,7 @@ extension Replica {
     var appends: AppendQueue { AppendQueue(replica: self) }
     var flusher: ReplicaFlusher { ReplicaFlusher(replica: self) }
     package var retention: LogRetention { LogRetention(replica: self) }
-    package var repair: CorruptionRepair { CorruptionRepair(replica: self) }
+    package var repair: LogRepairer { LogRepairer(replica: self) }
     var reopener: LogReopener { LogReopener(replica: self) }
     package var producers: ProducerTracker { ProducerTracker(replica: self) }
     package var traffic: ReplicaTraffic { ReplicaTraffic(replica: self) }

@@ -1,7 +1,6 @@
 import Configuration
 import Essentials
 import NIOCore
-import Replication
 import Storage
 
 /// Makes a replica's log durable, as its `flush.policy` requires.

@@ -48,7 +48,7 @@ enum ReplicaRole {
 /// Why a replica is offline, and where its log is meanwhile.
 struct ReplicaOutage {
     /// Whether committed records are known to be missing or corrupt.
-    enum Damage {
+    enum Corruption {
         case none
         /// The controller may not know of it yet.
         case found
@@ -56,44 +56,45 @@ struct ReplicaOutage {
         case known
     }
 
-    enum Place {
+    enum Location {
         /// The log is open but unreliable, and is held only to be closed.
-        case here(OpenedLog, Damage)
+        case held(OpenedLog, Corruption)
         /// The log could not be opened.
-        case unopened(Damage)
+        case unopened(Corruption)
         /// A storage thread is reopening, verifying or truncating the log.
-        case away(Damage)
+        case onStorageThread(Corruption)
         /// The log is valid only below some offset; `probe` is the fetch that must succeed before it is truncated.
-        case damaged(DamagedLog, isKnown: Bool, question: RepairQuestion?)
+        case corrupt(CorruptLog, isKnown: Bool, probe: RepairProbe?)
     }
 
     /// The reason that is reported to the controller and to clients.
     let reason: String
-    var place: Place
+    var location: Location
 
-    var damage: Damage {
-        switch place {
-        case .here(_, let damage), .unopened(let damage), .away(let damage): damage
-        case .damaged(_, let isKnown, _): isKnown ? .known : .found
+    var corruption: Corruption {
+        switch location {
+        case .held(_, let corruption), .unopened(let corruption), .onStorageThread(let corruption):
+            corruption
+        case .corrupt(_, let isKnown, _): isKnown ? .known : .found
         }
     }
 
-    var isDamaged: Bool {
-        switch damage {
+    var isCorrupt: Bool {
+        switch corruption {
         case .none: false
         case .found, .known: true
         }
     }
 
     /// Records that the controller has acknowledged the report of corruption.
-    mutating func damageIsKnown() {
-        switch place {
-        case .here(let opened, .found): place = .here(opened, .known)
-        case .unopened(.found): place = .unopened(.known)
-        case .away(.found): place = .away(.known)
-        case .damaged(let damaged, isKnown: false, question: let question):
-            place = .damaged(damaged, isKnown: true, question: question)
-        case .here, .unopened, .away, .damaged: break
+    mutating func markCorruptionAcknowledged() {
+        switch location {
+        case .held(let opened, .found): location = .held(opened, .known)
+        case .unopened(.found): location = .unopened(.known)
+        case .onStorageThread(.found): location = .onStorageThread(.known)
+        case .corrupt(let corrupt, isKnown: false, probe: let probe):
+            location = .corrupt(corrupt, isKnown: true, probe: probe)
+        case .held, .unopened, .onStorageThread, .corrupt: break
         }
     }
 }
@@ -118,7 +119,7 @@ extension Replica {
 
     /// The log and its disk while the replica holds them, in service or not.
     package var opened: OpenedLog? {
-        if case .here(let opened, _)? = outage?.place { opened } else { inService }
+        if case .held(let opened, _)? = outage?.location { opened } else { inService }
     }
 
     package var leader: LeadingReplica? {

@@ -42,7 +42,7 @@ package struct ReplicaSettings: Equatable, Sendable {
         log.maxIndexBytes = topic.segmentIndexBytes
         log.indexIntervalBytes = topic.indexIntervalBytes
         // With other flush policies few appends are synced, and no write waits for a sync.
-        log.fillsAheadFrom = topic.flushPolicy == .commit ? 64 << 10 : nil
+        log.zeroFillThreshold = topic.flushPolicy == .commit ? 64 << 10 : nil
         self.log = log
         minInSyncReplicas = image.minInSyncReplicas(
             topic: name, replicas: state.settledReplicas.count)
@@ -68,10 +68,10 @@ package struct ReplicaSettings: Equatable, Sendable {
     }
 
     /// Returns the validator for client batches at `wallClock`, in milliseconds since 1970.
-    func appendRules(at wallClock: Int64) -> AppendRules {
-        AppendRules(
+    func batchValidator(at wallClock: Int64) -> BatchValidator {
+        BatchValidator(
             maxBatchBytes: maxMessageBytes, compression: compression,
-            timestamps: timestamps.rule(at: wallClock), needsKeys: compaction != nil)
+            timestamps: timestamps.rule(at: wallClock), requiresKeys: compaction != nil)
     }
 
     func apply(to config: inout LogConfig) {
@@ -79,7 +79,7 @@ package struct ReplicaSettings: Equatable, Sendable {
         config.segmentAge = log.segmentAge
         config.maxIndexBytes = log.maxIndexBytes
         config.indexIntervalBytes = log.indexIntervalBytes
-        config.fillsAheadFrom = log.fillsAheadFrom
+        config.zeroFillThreshold = log.zeroFillThreshold
     }
 }
 
@@ -128,14 +128,14 @@ struct TimestampSettings: Equatable, Sendable {
 
     var isAppendTime: Bool { type == .append }
 
-    func rule(at wallClock: Int64) -> AppendRules.Timestamps {
+    func rule(at wallClock: Int64) -> BatchValidator.Timestamps {
         switch type {
         case .append: return .append(at: wallClock)
         case .create:
-            let (earliest, isBelowAll) = wallClock.subtractingReportingOverflow(beforeMax)
-            let (latest, isAboveAll) = wallClock.addingReportingOverflow(afterMax)
-            let lower = isBelowAll ? 0 : max(earliest, 0)
-            return .create(lower...max(lower, isAboveAll ? .max : latest))
+            let (earliest, underflows) = wallClock.subtractingReportingOverflow(beforeMax)
+            let (latest, overflows) = wallClock.addingReportingOverflow(afterMax)
+            let lower = underflows ? 0 : max(earliest, 0)
+            return .create(lower...max(lower, overflows ? .max : latest))
         }
     }
 }

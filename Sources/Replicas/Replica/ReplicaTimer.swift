@@ -1,7 +1,6 @@
 import Configuration
 import Controller
 import Essentials
-import Metadata
 import Replication
 import Storage
 

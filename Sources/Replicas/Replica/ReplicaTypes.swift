@@ -1,8 +1,6 @@
 package import Essentials
-import Metadata
 package import NIOCore
 package import Network
-import Records
 package import Storage
 
 /// The result of a produce request.
@@ -35,16 +33,22 @@ package struct FetchOutcome: Sendable {
     package var lastStableOffset: Offset?
     /// The transactions whose records a read_committed consumer must skip.
     package var aborted: [AbortedTransaction] = []
-    /// The time since a controller last confirmed the leader; see `BrokerStanding`.
-    package var unconfirmedMilliseconds: Int64 = 0
+    /// The time since a controller last confirmed the leader; see `BrokerSessionStatus`.
+    package var stalenessMilliseconds: Int64 = 0
     /// The preferred read replica; if it is set, nothing was read.
     package var preferredReplica: NodeID?
     /// The memory reserved for the batches.
-    package var share: MemoryBudget.Share?
+    package var reservation: MemoryBudget.Reservation?
     /// How long the fetch waited for records; `nil` if another broker served it.
     package var idleTime: Duration?
 
-    package init(batches: ByteBuffer, end: Offset? = nil, lastEpoch: LeaderEpoch? = nil, highWatermark: Offset, logStartOffset: Offset, leaderEpoch: LeaderEpoch, lastStableOffset: Offset? = nil, aborted: [AbortedTransaction] = [], unconfirmedMilliseconds: Int64 = 0, preferredReplica: NodeID? = nil, share: MemoryBudget.Share? = nil, idleTime: Duration? = nil) {
+    package init(
+        batches: ByteBuffer, end: Offset? = nil, lastEpoch: LeaderEpoch? = nil,
+        highWatermark: Offset, logStartOffset: Offset, leaderEpoch: LeaderEpoch,
+        lastStableOffset: Offset? = nil, aborted: [AbortedTransaction] = [],
+        stalenessMilliseconds: Int64 = 0, preferredReplica: NodeID? = nil,
+        reservation: MemoryBudget.Reservation? = nil, idleTime: Duration? = nil
+    ) {
         self.batches = batches
         self.end = end
         self.lastEpoch = lastEpoch
@@ -53,9 +57,9 @@ package struct FetchOutcome: Sendable {
         self.leaderEpoch = leaderEpoch
         self.lastStableOffset = lastStableOffset
         self.aborted = aborted
-        self.unconfirmedMilliseconds = unconfirmedMilliseconds
+        self.stalenessMilliseconds = stalenessMilliseconds
         self.preferredReplica = preferredReplica
-        self.share = share
+        self.reservation = reservation
         self.idleTime = idleTime
     }
 }
@@ -74,7 +78,7 @@ package enum OffsetQuery: Equatable, Sendable {
     /// The high watermark, or the last stable offset for read_committed.
     case latest
     /// The first of the records with the largest timestamp.
-    case newest
+    case maxTimestamp
     /// The first record at or after this timestamp, in milliseconds since 1970.
     case timestamp(Int64)
     /// The first record at or after this offset, to look up its timestamp.
@@ -88,14 +92,17 @@ package struct OffsetOutcome: Equatable, Sendable {
     /// The record's timestamp, if the query is for a record.
     package var timestamp: Int64?
     package var leaderEpoch: LeaderEpoch
-    /// The time since a controller last confirmed the leader; see `BrokerStanding`.
-    package var unconfirmedMilliseconds: Int64 = 0
+    /// The time since a controller last confirmed the leader; see `BrokerSessionStatus`.
+    package var stalenessMilliseconds: Int64 = 0
 
-    package init(offset: Offset? = nil, timestamp: Int64? = nil, leaderEpoch: LeaderEpoch, unconfirmedMilliseconds: Int64 = 0) {
+    package init(
+        offset: Offset? = nil, timestamp: Int64? = nil, leaderEpoch: LeaderEpoch,
+        stalenessMilliseconds: Int64 = 0
+    ) {
         self.offset = offset
         self.timestamp = timestamp
         self.leaderEpoch = leaderEpoch
-        self.unconfirmedMilliseconds = unconfirmedMilliseconds
+        self.stalenessMilliseconds = stalenessMilliseconds
     }
 }
 

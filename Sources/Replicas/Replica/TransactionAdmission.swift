@@ -6,30 +6,30 @@ package import Transactions
 /// Each partition leader and group coordinator has one per leader epoch, used only on its event loop.
 package final class TransactionAdmission {
     /// Asks the coordinator for the number of the open transaction; must complete on the same event loop.
-    package typealias Question = (@escaping (Result<Int64, Failure>) -> Void) -> Void
+    package typealias Verification = (@escaping (Result<Int64, Failure>) -> Void) -> Void
 
-    private struct Waiting {
+    private struct QueuedWrite {
         var entry: TransactionGate.Entry
-        var ask: Question
+        var ask: Verification
         var next: (Result<Int64, Failure>) -> Void
     }
 
     package var gate = TransactionGate()
-    private var waiting: [TransactionGate.Seat: [Waiting]] = [:]
+    private var waiting: [TransactionGate.Key: [QueuedWrite]] = [:]
 
     /// Calls `next` with the number of the producer's open transaction, immediately if it is cached.
     package func admit(
-        _ entry: TransactionGate.Entry, asking ask: @escaping Question,
+        _ entry: TransactionGate.Entry, asking ask: @escaping Verification,
         then next: @escaping (Result<Int64, Failure>) -> Void
     ) {
-        let isAsking = waiting[entry.seat] != nil
-        if !isAsking, let number = gate.number(of: entry) { return next(.success(number)) }
-        waiting[entry.seat, default: []].append(Waiting(entry: entry, ask: ask, next: next))
-        guard !isAsking else { return }
-        gate.ask(for: entry)
+        let isVerifying = waiting[entry.key] != nil
+        if !isVerifying, let number = gate.number(of: entry) { return next(.success(number)) }
+        waiting[entry.key, default: []].append(QueuedWrite(entry: entry, ask: ask, next: next))
+        guard !isVerifying else { return }
+        gate.startVerification(for: entry)
         ask { [self] result in
-            gate.answered(for: entry, number: try? result.get())
-            for write in waiting.removeValue(forKey: entry.seat) ?? [] {
+            gate.completeVerification(for: entry, number: try? result.get())
+            for write in waiting.removeValue(forKey: entry.key) ?? [] {
                 if case .failure = result, write.entry == entry {
                     write.next(result)
                 } else {

@@ -12,29 +12,29 @@ package final class FollowerFeed: @unchecked Sendable {
     // Sendable: created on the stream's event loop, and then used on the shard's only.
 
     /// A follower's update for one partition.
-    struct Word: Sendable {
+    struct Update: Sendable {
         var replica: Replica
         var fetch: FollowerFetch
-        var question: UInt64
+        var fetchID: UInt64
         var isLeaving: Bool
     }
 
     package let stream: FollowerStream
     let shard: ReplicaShard
-    private(set) var isOver = false
+    private(set) var isClosed = false
     /// The partitions that may have data to send, and whose last response was small.
     private var ready = Deque<FollowedPartition>()
     /// Those whose last response was large, queued apart so that a single record does not wait behind them.
     private var readyLarge = Deque<FollowedPartition>()
     /// The number of small responses since the last large one.
-    private var turnsBefore = 0
+    private var smallSinceLarge = 0
     /// The partitions where only the high watermark or the log start offset has moved.
-    private var patient: [FollowedPartition] = []
+    private var delayed: [FollowedPartition] = []
     private var isCollecting = false
     /// The partitions whose replica on the follower is being added, and so is throttled.
     private var copies = Deque<FollowedPartition>()
     /// The throttle's grant for the next response to one of them.
-    private var copyTurn: CopyThrottle.Turn?
+    private var copyTurn: ReplicationThrottle.Reservation?
     private var copiedAt = MonotonicTime.zero
     private var isCopyingLater = false
     /// The bytes of responses that the connection may not have sent yet.
@@ -50,13 +50,13 @@ package final class FollowerFeed: @unchecked Sendable {
     /// A response with more record bytes than this is large.
     private static let largeBytes = 64 << 10
     /// A large response is served after this many small ones, so that it cannot starve.
-    private static let turnsBeforeLarge = 64
+    private static let maxSmallBeforeLarge = 64
     /// The connection's event loop reports sent bytes in steps of this size, and not after each message.
     static let creditStep = 256 << 10
     /// A throttled replica is served after this long even if other partitions always have data.
-    private static let copyPatience = Duration.milliseconds(250)
+    private static let maxCopyDelay = Duration.milliseconds(250)
     /// The approximate size of a response without its records.
-    private static let answerBytes = 96
+    private static let responseOverheadBytes = 96
 
     init(of stream: FollowerStream, from shard: ReplicaShard) {
         self.stream = stream
@@ -68,62 +68,62 @@ package final class FollowerFeed: @unchecked Sendable {
     // MARK: Requests
 
     /// - Parameter maxBytes: the limit of unsent bytes for this event loop.
-    func take(_ words: [Word], maxBytes: Int) {
+    func handle(_ updates: [Update], maxBytes: Int) {
         eventLoop.preconditionInEventLoop()
-        guard !isOver, !stream.isSuperseded else { return }
+        guard !isClosed, !stream.isSuperseded else { return }
         self.maxBytes = min(max(maxBytes, 2 * Self.creditStep), Self.unsentLimit)
-        var refusals: [FollowerAnswer] = []
-        for word in words {
-            if let refusal = take(word) { refusals.append(refusal) }
+        var rejections: [FollowerResponse] = []
+        for update in updates {
+            if let rejection = handle(update) { rejections.append(rejection) }
         }
-        deliver(refusals)
+        deliver(rejections)
         collect()
     }
 
     /// - Returns: the response, if the update is a fetch that cannot be served.
-    private func take(_ word: Word) -> FollowerAnswer? {
-        let replica = word.replica
+    private func handle(_ update: Update) -> FollowerResponse? {
+        let replica = update.replica
         let known = replica.leader?.follower(stream.follower).flatMap {
             $0.feed === self ? $0 : nil
         }
-        guard !word.isLeaving else {
+        guard !update.isLeaving else {
             if let known { replica.leader?.remove(known) }
             return nil
         }
         // A follower repeats a fetch id until the response arrives; do not respond twice.
-        let asks = known.map { $0.isAsking || $0.question != word.question } ?? true
-        if var refusal = replica.followerFetched(word.fetch) {
-            guard asks else { return nil }
-            known?.isAsking = false
-            refusal.question = word.question
-            return refusal
+        let isFetch = known.map { $0.isFetchPending || $0.fetchID != update.fetchID } ?? true
+        if var rejection = replica.followerFetched(update.fetch) {
+            guard isFetch else { return nil }
+            known?.isFetchPending = false
+            rejection.fetchID = update.fetchID
+            return rejection
         }
-        guard asks else { return nil }
+        guard isFetch else { return nil }
         guard let leader = replica.leader else {
             // Processing the update has ended the leadership.
-            var refusal = FollowerAnswer.failure(replica.id, word.fetch, .notLeaderOrFollower)
-            refusal.question = word.question
-            return refusal
+            var rejection = FollowerResponse.failure(replica.id, update.fetch, .notLeaderOrFollower)
+            rejection.fetchID = update.fetchID
+            return rejection
         }
-        let partition = known ?? FollowedPartition(replica, feed: self, fetch: word.fetch)
+        let partition = known ?? FollowedPartition(replica, feed: self, fetch: update.fetch)
         if known == nil { leader.add(partition) }
-        let toldHighWatermark = partition.fetch.highWatermark
-        partition.fetch = word.fetch
-        if partition.question == word.question {
+        let sentHighWatermark = partition.fetch.highWatermark
+        partition.fetch = update.fetch
+        if partition.fetchID == update.fetchID {
             // The follower may have sent its high watermark before it received the newer one from here.
-            partition.fetch.highWatermark = max(toldHighWatermark, word.fetch.highWatermark)
+            partition.fetch.highWatermark = max(sentHighWatermark, update.fetch.highWatermark)
         }
-        partition.question = word.question
-        partition.isAsking = true
-        partition.newsArrived()
+        partition.fetchID = update.fetchID
+        partition.isFetchPending = true
+        partition.markReady()
         return nil
     }
 
     // MARK: Responses
 
     /// Queues a partition that may have data, to be served at the end of this turn of the event loop.
-    fileprivate func newsArrived(_ partition: FollowedPartition) {
-        guard !isOver, partition.isAsking, partition.queue != .ready else { return }
+    fileprivate func markReady(_ partition: FollowedPartition) {
+        guard !isClosed, partition.isFetchPending, partition.queue != .ready else { return }
         let isCopying = partition.replica.leader?.core.isCopying(stream.follower) ?? false
         guard !isCopying || partition.queue != .copies else { return }
         partition.queue = isCopying ? .copies : .ready
@@ -140,38 +140,38 @@ package final class FollowerFeed: @unchecked Sendable {
     private var hasReady: Bool { !ready.isEmpty || !readyLarge.isEmpty }
 
     private func takeReady() -> FollowedPartition? {
-        if ready.isEmpty || turnsBefore >= Self.turnsBeforeLarge,
+        if ready.isEmpty || smallSinceLarge >= Self.maxSmallBeforeLarge,
             let partition = readyLarge.popFirst()
         {
-            turnsBefore = 0
+            smallSinceLarge = 0
             return partition
         }
-        turnsBefore += 1
+        smallSinceLarge += 1
         return ready.popFirst()
     }
 
     fileprivate func highWatermarkMoved(_ partition: FollowedPartition) {
-        guard !isOver, partition.isAsking, !partition.isPatient else { return }
-        partition.isPatient = true
-        patient.append(partition)
-        if patient.count == 1 { awaitRecords() }
+        guard !isClosed, partition.isFetchPending, !partition.isDelayed else { return }
+        partition.isDelayed = true
+        delayed.append(partition)
+        if delayed.count == 1 { awaitRecords() }
     }
 
     private func awaitRecords() {
         eventLoop.scheduleTask(in: .nanoseconds(Self.highWatermarkDelay.nanoseconds)) {
-            self.endPatience()
+            self.sendDelayed()
         }
     }
 
-    private func endPatience() {
+    private func sendDelayed() {
         let limit = shard.now - Self.highWatermarkDelay
         // If records were sent recently, more are likely to follow and carry the high watermark.
-        let due = patient.filter { $0.sentAt <= limit }
-        patient.removeAll { $0.sentAt <= limit }
-        if !patient.isEmpty { awaitRecords() }
-        for partition in due { partition.newsArrived() }
+        let due = delayed.filter { $0.sentAt <= limit }
+        delayed.removeAll { $0.sentAt <= limit }
+        if !delayed.isEmpty { awaitRecords() }
+        for partition in due { partition.markReady() }
         collect()
-        for partition in due { partition.isPatient = false }
+        for partition in due { partition.isDelayed = false }
     }
 
     private func collectSoon() {
@@ -191,32 +191,32 @@ package final class FollowerFeed: @unchecked Sendable {
     }
 
     private func collect() {
-        answerCopies()
-        var answers: [FollowerAnswer] = []
+        serveCopies()
+        var responses: [FollowerResponse] = []
         var bytes = 0
-        while !isOver, bytes < Self.messageBytes, unsentBytes + bytes < maxBytes,
+        while !isClosed, bytes < Self.messageBytes, unsentBytes + bytes < maxBytes,
             let partition = takeReady()
         {
             partition.queue = nil
-            let room = min(Self.messageBytes, maxBytes - unsentBytes) - bytes
-            guard let answer = answer(for: partition, maxBytes: room) else { continue }
-            bytes += answer.content.byteCount + Self.answerBytes
-            if !answer.content.isEmpty {
-                partition.sentBytes = answer.content.byteCount
+            let budget = min(Self.messageBytes, maxBytes - unsentBytes) - bytes
+            guard let response = response(for: partition, maxBytes: budget) else { continue }
+            bytes += response.content.byteCount + Self.responseOverheadBytes
+            if !response.content.isEmpty {
+                partition.sentBytes = response.content.byteCount
                 partition.sentAt = shard.now
             }
-            answers.append(answer)
+            responses.append(response)
         }
-        deliver(answers)
+        deliver(responses)
         if hasReady, unsentBytes < maxBytes { collectSoon() }
-        answerCopies()
+        serveCopies()
         shard.wakeFollowerReads()
     }
 
     /// Serves the replicas that are being added, one at a time and within the throttle, while the stream is nearly
     /// idle.
-    private func answerCopies() {
-        while !isOver, let partition = copies.first {
+    private func serveCopies() {
+        while !isClosed, let partition = copies.first {
             // P22: a replica that writes now wait for has moved to the unthrottled queue.
             guard partition.queue == .copies else {
                 copies.removeFirst()
@@ -224,82 +224,82 @@ package final class FollowerFeed: @unchecked Sendable {
             }
             let now = shard.now
             let isFree = !hasReady && unsentBytes < 2 * Self.creditStep
-            guard unsentBytes < maxBytes, isFree || copiedAt + Self.copyPatience < now else {
+            guard unsentBytes < maxBytes, isFree || copiedAt + Self.maxCopyDelay < now else {
                 return
             }
             let throttle = stream.copyThrottle
-            let turn = copyTurn ?? throttle.takeTurn(now: now)
+            let turn = copyTurn ?? throttle.reserve(now: now)
             copyTurn = turn
             let pause = throttle.wait(for: turn, now: now)
-            guard pause == .zero else { return answerCopies(in: pause) }
+            guard pause == .zero else { return serveCopies(in: pause) }
             copies.removeFirst()
             partition.queue = nil
-            guard let answer = answer(for: partition, maxBytes: turn.bytes) else {
+            guard let response = response(for: partition, maxBytes: turn.bytes) else {
                 endCopyTurn(copied: 0)
                 continue
             }
             let progress = partition.replica.leader.map {
-                CopyProgress(offset: answer.fetchOffset, end: $0.core.logEndOffset)
+                CatchUpProgress(offset: response.fetchOffset, end: $0.core.logEndOffset)
             }
             endCopyTurn(
-                copied: answer.content.byteCount,
-                isOutrun: progress?.isOutrun(since: partition.copyProgress) ?? false)
+                copied: response.content.byteCount,
+                isOutrun: progress?.isOutpaced(since: partition.copyProgress) ?? false)
             partition.copyProgress = progress
             copiedAt = now
-            deliver([answer])
+            deliver([response])
         }
     }
 
     private func endCopyTurn(copied bytes: Int, isOutrun: Bool = false) {
         guard let turn = copyTurn else { return }
         copyTurn = nil
-        stream.copyThrottle.settle(turn, copied: bytes, isOutrun: isOutrun)
+        stream.copyThrottle.settle(turn, copied: bytes, isOutpaced: isOutrun)
     }
 
-    private func answerCopies(in pause: Duration) {
+    private func serveCopies(in pause: Duration) {
         guard !isCopyingLater else { return }
         isCopyingLater = true
-        let pause = min(pause, Self.copyPatience)
+        let pause = min(pause, Self.maxCopyDelay)
         eventLoop.scheduleTask(in: .nanoseconds(pause.nanoseconds)) {
             self.isCopyingLater = false
-            self.answerCopies()
+            self.serveCopies()
         }
     }
 
-    private func answer(for partition: FollowedPartition, maxBytes: Int) -> FollowerAnswer? {
-        guard partition.isAsking,
-            var answer = partition.replica.news(for: partition, maxBytes: maxBytes)
+    private func response(for partition: FollowedPartition, maxBytes: Int) -> FollowerResponse? {
+        guard partition.isFetchPending,
+            var response = partition.replica.response(for: partition, maxBytes: maxBytes)
         else { return nil }
-        if answer.content.isEmpty {
-            guard partition.isPatient else {
+        if response.content.isEmpty {
+            guard partition.isDelayed else {
                 highWatermarkMoved(partition)
                 return nil
             }
             // The follower does not acknowledge these values.
-            partition.fetch.highWatermark = answer.highWatermark
-            partition.fetch.logStartOffset = answer.logStartOffset
+            partition.fetch.highWatermark = response.highWatermark
+            partition.fetch.logStartOffset = response.logStartOffset
         } else {
-            partition.isAsking = false
+            partition.isFetchPending = false
         }
-        answer.question = partition.question
-        return answer
+        response.fetchID = partition.fetchID
+        return response
     }
 
-    private func deliver(_ answers: [FollowerAnswer]) {
-        guard !answers.isEmpty else { return }
-        let size = answers.reduce(0) { $0 + $1.content.byteCount + Self.answerBytes }
+    private func deliver(_ responses: [FollowerResponse]) {
+        guard !responses.isEmpty else { return }
+        let size = responses.reduce(0) { $0 + $1.content.byteCount + Self.responseOverheadBytes }
         unsentBytes += size
-        stream.eventLoop.runNow { self.stream.deliver(answers, size: size, from: self.shard) }
+        stream.eventLoop.runNow { self.stream.deliver(responses, size: size, from: self.shard) }
     }
 
     func end() {
         eventLoop.preconditionInEventLoop()
-        isOver = true
+        isClosed = true
         endCopyTurn(copied: 0)
         ready = []
         readyLarge = []
         copies = []
-        patient = []
+        delayed = []
         shard.endWaiting(for: self)
     }
 }
@@ -320,17 +320,17 @@ package final class FollowedPartition {
     package let feed: FollowerFeed
     /// The follower's last update, plus the high watermark and log start offset that were sent to it since.
     var fetch: FollowerFetch
-    var question: UInt64 = 0
-    var isAsking = false
+    var fetchID: UInt64 = 0
+    var isFetchPending = false
     /// Whether it is in its shard's queue for a disk read, which is independent of `queue`.
     var isAwaitingRead = false
     fileprivate var queue: Queue?
     /// Whether a high watermark update is being delayed, or is due now, which is independent of `queue`.
-    fileprivate var isPatient = false
+    fileprivate var isDelayed = false
     /// The time and the size of the last response with records.
     fileprivate var sentAt = MonotonicTime.zero
     fileprivate var sentBytes = 0
-    fileprivate var copyProgress: CopyProgress?
+    fileprivate var copyProgress: CatchUpProgress?
 
     init(_ replica: Replica, feed: FollowerFeed, fetch: FollowerFetch) {
         self.replica = replica
@@ -340,7 +340,7 @@ package final class FollowedPartition {
 
     var follower: NodeID { fetch.follower }
 
-    func newsArrived() { feed.newsArrived(self) }
+    func markReady() { feed.markReady(self) }
 
     func highWatermarkMoved() { feed.highWatermarkMoved(self) }
 }

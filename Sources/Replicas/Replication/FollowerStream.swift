@@ -6,7 +6,7 @@ import Synchronization
 
 /// The connection to a follower; used on its event loop only.
 package protocol FollowerConnection: AnyObject {
-    func send(_ answers: [FollowerAnswer])
+    func send(_ responses: [FollowerResponse])
 
     /// Whether the send buffer has space; if not, `FollowerStream.becameWritable` follows.
     var isWritable: Bool { get }
@@ -26,11 +26,11 @@ package final class FollowerStream: @unchecked Sendable {
     private let connection: any FollowerConnection
     private let onEnd: (FollowerStream) -> Void
     private var feeds: [ObjectIdentifier: (feed: FollowerFeed, sentBytes: Int)] = [:]
-    private var isOver = false
+    private var isClosed = false
     // Atomic, so that no event loop applies an update of this stream after one of a newer stream.
     private let hasSuccessor = Atomic<Bool>(false)
     // These two are atomic because leaders on all event loops read them.
-    private let heard: Atomic<Int64>
+    private let lastContactNanoseconds: Atomic<Int64>
     private let served = Atomic<Int64>(0)
 
     /// - Parameter onEnd: called once.
@@ -45,14 +45,16 @@ package final class FollowerStream: @unchecked Sendable {
         self.connection = connection
         self.eventLoop = eventLoop
         self.onEnd = onEnd
-        heard = Atomic(SystemClock.now.nanoseconds)
+        lastContactNanoseconds = Atomic(SystemClock.now.nanoseconds)
     }
 
     /// The replication throttle for replicas that copy from this broker.
-    var copyThrottle: CopyThrottle { replicas.environment.copySpeed.fromHere }
+    var copyThrottle: ReplicationThrottle { replicas.environment.throttles.leader }
 
     /// When the follower last confirmed that it is alive and that its reported positions are current.
-    var heardAt: MonotonicTime { MonotonicTime(nanoseconds: heard.load(ordering: .relaxed)) }
+    var lastContact: MonotonicTime {
+        MonotonicTime(nanoseconds: lastContactNanoseconds.load(ordering: .relaxed))
+    }
 
     /// The record bytes per second that clients read from the follower.
     package var servedBytes: Int64 { served.load(ordering: .relaxed) }
@@ -67,51 +69,51 @@ package final class FollowerStream: @unchecked Sendable {
     }
 
     /// Handles the follower's updates; a request without any is a heartbeat.
-    package func take(_ request: ReplicaFetchRequest) {
+    package func handle(_ request: ReplicaFetchRequest) {
         eventLoop.preconditionInEventLoop()
-        guard !isOver else { return }
-        heard.store(SystemClock.now.nanoseconds, ordering: .relaxed)
+        guard !isClosed else { return }
+        lastContactNanoseconds.store(SystemClock.now.nanoseconds, ordering: .relaxed)
         served.store(request.servedBytes, ordering: .relaxed)
-        var shares: [ObjectIdentifier: [FollowerFeed.Word]] = [:]
-        var unknown: [FollowerAnswer] = []
-        for word in request.words {
-            let position = word.position
+        var byShard: [ObjectIdentifier: [FollowerFeed.Update]] = [:]
+        var unknown: [FollowerResponse] = []
+        for update in request.updates {
+            let position = update.position
             let fetch = FollowerFetch(
                 follower: follower, brokerEpoch: request.brokerEpoch,
                 leaderEpoch: position.leaderEpoch, position: position.offset,
                 lastFetchedEpoch: position.lastFetchedEpoch, durableEnd: position.durableEnd,
                 logStartOffset: position.logStartOffset, highWatermark: position.highWatermark)
-            if let replica = replicas.replica(word.id) {
-                shares[ObjectIdentifier(replica.shard), default: []].append(
-                    FollowerFeed.Word(
-                        replica: replica, fetch: fetch, question: word.question,
-                        isLeaving: word.isLeaving))
-            } else if !word.isLeaving {
-                var answer = FollowerAnswer.failure(word.id, fetch, .unknownTopicOrPartition)
-                answer.question = word.question
-                unknown.append(answer)
+            if let replica = replicas.replica(update.id) {
+                byShard[ObjectIdentifier(replica.shard), default: []].append(
+                    FollowerFeed.Update(
+                        replica: replica, fetch: fetch, fetchID: update.fetchID,
+                        isLeaving: update.isLeaving))
+            } else if !update.isLeaving {
+                var response = FollowerResponse.failure(update.id, fetch, .unknownTopicOrPartition)
+                response.fetchID = update.fetchID
+                unknown.append(response)
             }
         }
         if !unknown.isEmpty { connection.send(unknown) }
         let count = feeds.count
-        for (shard, words) in shares where feeds[shard] == nil {
-            guard let first = words.first else { continue }
+        for (shard, updates) in byShard where feeds[shard] == nil {
+            guard let first = updates.first else { continue }
             feeds[shard] = (FollowerFeed(of: self, from: first.replica.shard), 0)
         }
         // The event loops share the follower's limit.
         let maxBytes = request.maxBytes / max(1, feeds.count)
         for (shard, (feed, _)) in feeds {
-            let words = shares[shard] ?? []
-            guard !words.isEmpty || feeds.count > count else { continue }
-            feed.eventLoop.runNow { feed.take(words, maxBytes: maxBytes) }
+            let updates = byShard[shard] ?? []
+            guard !updates.isEmpty || feeds.count > count else { continue }
+            feed.eventLoop.runNow { feed.handle(updates, maxBytes: maxBytes) }
         }
     }
 
     /// Sends one feed's responses; `size` counts as unsent until the connection is writable.
-    func deliver(_ answers: [FollowerAnswer], size: Int, from shard: ReplicaShard) {
+    func deliver(_ responses: [FollowerResponse], size: Int, from shard: ReplicaShard) {
         eventLoop.preconditionInEventLoop()
-        guard !isOver else { return }
-        connection.send(answers)
+        guard !isClosed else { return }
+        connection.send(responses)
         feeds[ObjectIdentifier(shard)]?.sentBytes += size
         if connection.isWritable { becameWritable() }
     }
@@ -127,8 +129,8 @@ package final class FollowerStream: @unchecked Sendable {
 
     package func end(because reason: Failure? = nil) {
         eventLoop.preconditionInEventLoop()
-        guard !isOver else { return }
-        isOver = true
+        guard !isClosed else { return }
+        isClosed = true
         for (feed, _) in feeds.values { feed.eventLoop.runNow { feed.end() } }
         feeds = [:]
         onEnd(self)

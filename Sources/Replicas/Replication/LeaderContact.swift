@@ -20,31 +20,31 @@ final class LeaderContact: Sendable {
     }
 
     /// Wraps `connect` so that the events of its connections are recorded.
-    func noting(_ connect: @escaping ConnectToLeader) -> ConnectToLeader {
-        { host, port, eventLoop, hear in
+    func observing(_ connect: @escaping ConnectToLeader) -> ConnectToLeader {
+        { host, port, eventLoop, onEvent in
             let number = self.state.withLock { state in
                 state.connections += 1
                 return state.connections
             }
-            return connect(host, port, eventLoop) { news in
-                self.heard(news, on: number)
-                hear(news)
+            return connect(host, port, eventLoop) { event in
+                self.record(event, on: number)
+                onEvent(event)
             }
         }
     }
 
-    private func heard(_ news: LeaderNews, on number: Int) {
+    private func record(_ event: LeaderEvent, on number: Int) {
         state.withLock { state in
             guard number == state.connections else { return }
-            switch news {
-            case .answers: state.lostAt = nil
+            switch event {
+            case .responses: state.lostAt = nil
             case .lost: state.lostAt = state.lostAt ?? SystemClock.now
             }
         }
     }
 
     /// Returns how long there has been no connection on which the leader has responded.
-    func silence(now: MonotonicTime) -> Duration {
+    func timeDisconnected(now: MonotonicTime) -> Duration {
         state.withLock { state in state.lostAt.map { max(.zero, now - $0) } ?? .zero }
     }
 }

@@ -8,27 +8,27 @@ package enum ReplicaFetchCoding {
     // MARK: Requests
 
     package static func encode(_ request: ReplicaFetchRequest) -> ByteBuffer {
-        var buffer = ByteBufferAllocator().buffer(capacity: 64 + 80 * request.words.count)
+        var buffer = ByteBufferAllocator().buffer(capacity: 64 + 80 * request.updates.count)
         buffer.writeProtobufHead(1, length: request.clusterID.utf8.count)
         buffer.writeString(request.clusterID)
         buffer.writeProtobufField(2, varint: Int64(request.follower.rawValue))
         buffer.writeProtobufField(3, varint: request.brokerEpoch.rawValue)
         buffer.writeProtobufField(4, varint: Int64(request.maxBytes))
         var entry = ByteBufferAllocator().buffer(capacity: 96)
-        for word in request.words {
-            let position = word.position
+        for update in request.updates {
+            let position = update.position
             entry.clear()
-            entry.writePartition(word.id)
+            entry.writePartition(update.id)
             entry.writeProtobufField(3, varint: Int64(position.leaderEpoch.rawValue))
             entry.writeProtobufField(4, varint: position.offset.rawValue)
             entry.writeProtobufField(5, varint: Int64(position.lastFetchedEpoch.rawValue))
             entry.writeProtobufField(6, varint: position.durableEnd.rawValue)
             entry.writeProtobufField(7, varint: position.logStartOffset.rawValue)
             entry.writeProtobufField(8, varint: position.highWatermark.rawValue)
-            if word.question > 0 {
-                entry.writeProtobufField(9, varint: Int64(bitPattern: word.question))
+            if update.fetchID > 0 {
+                entry.writeProtobufField(9, varint: Int64(bitPattern: update.fetchID))
             }
-            if word.isLeaving { entry.writeProtobufField(10, varint: 1) }
+            if update.isLeaving { entry.writeProtobufField(10, varint: 1) }
             buffer.writeProtobufHead(6, length: entry.readableBytes)
             buffer.writeImmutableBuffer(entry)
         }
@@ -37,10 +37,11 @@ package enum ReplicaFetchCoding {
     }
 
     /// Decodes a request; throws `invalidRequest` if it is malformed.
-    package static func decodeRequest(_ message: ByteBuffer) throws(Failure) -> ReplicaFetchRequest {
+    package static func decodeRequest(_ message: ByteBuffer) throws(Failure) -> ReplicaFetchRequest
+    {
         var reader = ProtobufReader(message)
         var request = ReplicaFetchRequest(
-            clusterID: "", follower: -1, brokerEpoch: .none, maxBytes: 0, words: [])
+            clusterID: "", follower: -1, brokerEpoch: .none, maxBytes: 0, updates: [])
         var entries: [ByteBuffer] = []
         while let (number, value) = reader.nextField() {
             switch (number, value) {
@@ -58,18 +59,18 @@ package enum ReplicaFetchCoding {
         }
         guard !reader.isMalformed, request.follower >= 0 else { throw malformed }
         request.maxBytes = min(max(1, request.maxBytes), 48 << 20)
-        request.words.reserveCapacity(entries.count)
-        for entry in entries { request.words.append(try decodeWord(entry)) }
+        request.updates.reserveCapacity(entries.count)
+        for entry in entries { request.updates.append(try decodeUpdate(entry)) }
         return request
     }
 
-    private static func decodeWord(_ entry: ByteBuffer) throws(Failure) -> FollowerWord {
+    private static func decodeUpdate(_ entry: ByteBuffer) throws(Failure) -> FollowerUpdate {
         var reader = ProtobufReader(entry)
         var id = PartitionID()
         var position = PartitionFollower.Position(
             leaderEpoch: 0, offset: 0, lastFetchedEpoch: 0, durableEnd: 0, logStartOffset: 0,
             highWatermark: 0)
-        var question: UInt64 = 0
+        var fetchID: UInt64 = 0
         var isLeaving = false
         while let (number, value) = reader.nextField() {
             if id.take(number, value) { continue }
@@ -83,7 +84,7 @@ package enum ReplicaFetchCoding {
             case 6: position.durableEnd = offset
             case 7: position.logStartOffset = offset
             case 8: position.highWatermark = offset
-            case 9: question = bits
+            case 9: fetchID = bits
             case 10: isLeaving = bits != 0
             default: break
             }
@@ -91,25 +92,25 @@ package enum ReplicaFetchCoding {
         guard !reader.isMalformed, let partition = id.value, position.offset >= 0,
             position.durableEnd >= 0
         else { throw malformed }
-        return FollowerWord(
-            id: partition, position: position, question: question, isLeaving: isLeaving)
+        return FollowerUpdate(
+            id: partition, position: position, fetchID: fetchID, isLeaving: isLeaving)
     }
 
     // MARK: Responses
 
     /// Encodes a message as a header, followed by each partition's batches unchanged.
-    package static func encode(_ answers: [FollowerAnswer]) -> [ByteBuffer] {
-        var head = ByteBufferAllocator().buffer(capacity: 16 + 80 * answers.count)
-        var pieces: [ByteBuffer] = []
+    package static func encode(_ responses: [FollowerResponse]) -> [ByteBuffer] {
+        var head = ByteBufferAllocator().buffer(capacity: 16 + 80 * responses.count)
+        var chunks: [ByteBuffer] = []
         var size = 0
         var entry = ByteBufferAllocator().buffer(capacity: 96)
-        for answer in answers {
+        for response in responses {
             entry.clear()
-            entry.writePartition(answer.id)
-            entry.writeProtobufField(4, varint: Int64(answer.leaderEpoch.rawValue))
-            entry.writeProtobufField(5, varint: answer.highWatermark.rawValue)
-            entry.writeProtobufField(6, varint: answer.logStartOffset.rawValue)
-            switch answer.content {
+            entry.writePartition(response.id)
+            entry.writeProtobufField(4, varint: Int64(response.leaderEpoch.rawValue))
+            entry.writeProtobufField(5, varint: response.highWatermark.rawValue)
+            entry.writeProtobufField(6, varint: response.logStartOffset.rawValue)
+            switch response.content {
             case .failed(let code):
                 entry.writeError(code)
             case .purged:
@@ -122,53 +123,54 @@ package enum ReplicaFetchCoding {
             case .batches(let bytes):
                 entry.writeProtobufField(10, varint: Int64(bytes.readableBytes))
                 size += bytes.readableBytes
-                if bytes.readableBytes > 0 { pieces.append(bytes) }
+                if bytes.readableBytes > 0 { chunks.append(bytes) }
             }
-            entry.writeProtobufField(9, varint: answer.fetchOffset.rawValue)
-            if answer.hasMore { entry.writeProtobufField(11, varint: 1) }
-            if answer.question > 0 {
-                entry.writeProtobufField(12, varint: Int64(bitPattern: answer.question))
+            entry.writeProtobufField(9, varint: response.fetchOffset.rawValue)
+            if response.hasMore { entry.writeProtobufField(11, varint: 1) }
+            if response.fetchID > 0 {
+                entry.writeProtobufField(12, varint: Int64(bitPattern: response.fetchID))
             }
             head.writeProtobufHead(1, length: entry.readableBytes)
             head.writeImmutableBuffer(entry)
         }
         if size > 0 { head.writeProtobufHead(15, length: size) }
-        return [head] + pieces
+        return [head] + chunks
     }
 
     /// Decodes a message into responses whose batches are slices of it; throws `invalidRequest` if it is malformed.
-    package static func decodeAnswers(_ message: ByteBuffer) throws(Failure) -> [FollowerAnswer] {
+    package static func decodeResponses(_ message: ByteBuffer) throws(Failure) -> [FollowerResponse]
+    {
         var reader = ProtobufReader(message)
-        var answers: [(response: FollowerAnswer, size: Int)] = []
+        var responses: [(response: FollowerResponse, size: Int)] = []
         var batches = ByteBuffer()
         while let (number, value) = reader.nextField() {
             switch (number, value) {
-            case (1, .bytes(let entry)): answers.append(try decodeAnswer(entry))
+            case (1, .bytes(let entry)): responses.append(try decodeResponse(entry))
             case (15, .bytes(let bytes)): batches = bytes
             default: break
             }
         }
         guard !reader.isMalformed else { throw malformed }
-        var result: [FollowerAnswer] = []
-        result.reserveCapacity(answers.count)
-        for (answer, size) in answers {
-            var answer = answer
-            if case .batches = answer.content {
+        var result: [FollowerResponse] = []
+        result.reserveCapacity(responses.count)
+        for (response, size) in responses {
+            var response = response
+            if case .batches = response.content {
                 guard let bytes = batches.readSlice(length: size) else { throw malformed }
-                answer.content = .batches(bytes)
+                response.content = .batches(bytes)
             }
-            result.append(answer)
+            result.append(response)
         }
         guard batches.readableBytes == 0 else { throw malformed }
         return result
     }
 
-    private static func decodeAnswer(
+    private static func decodeResponse(
         _ entry: ByteBuffer
-    ) throws(Failure) -> (response: FollowerAnswer, size: Int) {
+    ) throws(Failure) -> (response: FollowerResponse, size: Int) {
         var reader = ProtobufReader(entry)
         var id = PartitionID()
-        var answer = FollowerAnswer(
+        var response = FollowerResponse(
             id: TopicPartition(topic: .zero, partition: 0), leaderEpoch: .none, fetchOffset: -1,
             highWatermark: 0, logStartOffset: 0, hasMore: false, content: .batches(ByteBuffer()))
         var size = 0
@@ -182,32 +184,32 @@ package enum ReplicaFetchCoding {
             case (3, .bytes(let name)) where name.readableBytes > 0:
                 error = ErrorCode(name: String(buffer: name)) ?? .unknownServerError
             case (4, .varint(let bits)):
-                answer.leaderEpoch = LeaderEpoch(Int32(truncatingIfNeeded: bits))
+                response.leaderEpoch = LeaderEpoch(Int32(truncatingIfNeeded: bits))
             case (5, .varint(let bits)):
-                answer.highWatermark = Offset(Int64(bitPattern: bits))
+                response.highWatermark = Offset(Int64(bitPattern: bits))
             case (6, .varint(let bits)):
-                answer.logStartOffset = Offset(Int64(bitPattern: bits))
+                response.logStartOffset = Offset(Int64(bitPattern: bits))
             case (7, .varint(let bits)):
                 divergingEpoch = LeaderEpoch(Int32(truncatingIfNeeded: bits))
             case (8, .varint(let bits)): divergingEnd = Offset(Int64(bitPattern: bits))
-            case (9, .varint(let bits)): answer.fetchOffset = Offset(Int64(bitPattern: bits))
+            case (9, .varint(let bits)): response.fetchOffset = Offset(Int64(bitPattern: bits))
             case (10, .varint(let bits)): size = Int(truncatingIfNeeded: bits)
-            case (11, .varint(let bits)): answer.hasMore = bits != 0
-            case (12, .varint(let bits)): answer.question = bits
+            case (11, .varint(let bits)): response.hasMore = bits != 0
+            case (12, .varint(let bits)): response.fetchID = bits
             case (13, .varint(let bits)): isPurged = bits != 0
             default: break
             }
         }
         guard !reader.isMalformed, let partition = id.value, size >= 0, divergingEnd >= 0,
-            answer.highWatermark >= 0, answer.logStartOffset >= 0
+            response.highWatermark >= 0, response.logStartOffset >= 0
         else { throw malformed }
-        answer.id = partition
+        response.id = partition
         if let error {
-            answer.content = isPurged ? .purged : .failed(error)
+            response.content = isPurged ? .purged : .failed(error)
         } else if let divergingEpoch {
-            answer.content = .diverging(EpochEnd(epoch: divergingEpoch, endOffset: divergingEnd))
+            response.content = .diverging(EpochEnd(epoch: divergingEpoch, endOffset: divergingEnd))
         }
-        return (answer, size)
+        return (response, size)
     }
 
     private static let malformed = Failure(

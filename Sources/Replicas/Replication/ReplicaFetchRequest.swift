@@ -3,16 +3,16 @@ package import NIOCore
 import Replication
 
 /// A follower's update to the leader for one partition.
-struct FollowerWord: Sendable {
+struct FollowerUpdate: Sendable {
     var id: TopicPartition
     var position: PartitionFollower.Position
     /// A new id fetches the records after `position`; the previous id only reports the position.
-    var question: UInt64 = 0
+    var fetchID: UInt64 = 0
     /// Whether the follower has stopped fetching this partition from this leader.
     var isLeaving = false
 }
 
-extension FollowerWord {
+extension FollowerUpdate {
     init(leaving id: TopicPartition) {
         self.init(
             id: id,
@@ -30,25 +30,25 @@ package struct ReplicaFetchRequest: Sendable {
     var brokerEpoch: BrokerEpoch
     /// The limit of record bytes that wait to be sent to the follower, unless one batch is larger.
     var maxBytes: Int
-    var words: [FollowerWord]
+    var updates: [FollowerUpdate]
     /// The record bytes per second that clients read from the follower.
     var servedBytes: Int64 = 0
 }
 
 /// A follower's connection to one leader broker; used on one event loop.
 package protocol LeaderConnection: AnyObject, Sendable {
-    func tell(_ request: ReplicaFetchRequest)
+    func send(_ request: ReplicaFetchRequest)
 
     /// Releases flow control window, so that the leader may send `bytes` more.
-    func taken(_ bytes: Int)
+    func consumed(_ bytes: Int)
 
     func close()
 }
 
 /// An event on a `LeaderConnection`.
-package enum LeaderNews: Sendable {
+package enum LeaderEvent: Sendable {
     /// `size` must be passed to `LeaderConnection.consumed`.
-    case answers([FollowerAnswer], size: Int)
+    case responses([FollowerResponse], size: Int)
     /// The last event; the next connection starts without state.
     case lost(Failure)
 }
@@ -57,5 +57,5 @@ package enum LeaderNews: Sendable {
 package typealias ConnectToLeader =
     @Sendable (
         _ host: String, _ port: Int, _ eventLoop: any EventLoop,
-        _ onEvent: @escaping @Sendable (LeaderNews) -> Void
+        _ onEvent: @escaping @Sendable (LeaderEvent) -> Void
     ) -> any LeaderConnection

@@ -1,7 +1,6 @@
 package import Essentials
 package import NIOCore
 package import NodeCore
-import Replication
 import Synchronization
 
 /// Serves followers' fetches of the partitions that this broker leads.
@@ -33,7 +32,7 @@ package final class ReplicaFetchService: Sendable {
             over: connection, on: eventLoop, onEnd: { self.ended($0) })
         supersede(by: stream)
         open.add(stream) { reason in eventLoop.runNow { stream.end(because: reason) } }
-        stream.take(request)
+        stream.handle(request)
         return stream
     }
 

@@ -28,19 +28,19 @@ final class ReplicaFetcher: @unchecked Sendable {
         var fullBackoff = Duration.seconds(5)
     }
 
-    private struct Followed {
+    private struct PartitionFetchState {
         var replica: Replica
         /// The position that was last reported to the leader, or is about to be.
         var position: PartitionFollower.Position
         /// The id of the last fetch on this connection; 0 for none.
-        var question: UInt64 = 0
+        var fetchID: UInt64 = 0
         /// Whether that fetch awaits its response; false during an append, a backoff or throttling.
-        var isAsking = false
+        var isFetchPending = false
         /// The number of consecutive failures.
         var failures = 0
     }
 
-    private enum Link {
+    private enum ConnectionState {
         /// There is no address yet, or nothing to follow.
         case none
         case open(any LeaderConnection, number: UInt64, BrokerEpoch)
@@ -56,21 +56,23 @@ final class ReplicaFetcher: @unchecked Sendable {
     private let logger: Logger
     private let connect: ConnectToLeader
     private var address: (host: String, port: Int)?
-    private var link = Link.none
+    private var connectionState = ConnectionState.none
     private var connections: UInt64 = 0
     /// The number of consecutive connections that were lost without a response.
     private var lostConnections = 0
-    private var followed: [TopicPartition: Followed] = [:]
-    private var questions: UInt64 = 0
+    private var followed: [TopicPartition: PartitionFetchState] = [:]
+    private var lastFetchID: UInt64 = 0
     /// The partitions to report to the leader at the end of this turn of the event loop.
-    private var news: Set<TopicPartition> = []
-    private var isTelling = false
-    private var beat: RepeatedTask?
-    private let copies: CopyThrottle
-    private lazy var turns = CopyTurns(copies, on: eventLoop) { [weak self] in self?.ask($0) }
+    private var changedPartitions: Set<TopicPartition> = []
+    private var isSendScheduled = false
+    private var heartbeat: RepeatedTask?
+    private let copies: ReplicationThrottle
+    private lazy var turns = ThrottledFetchScheduler(copies, on: eventLoop) { [weak self] in
+        self?.fetch($0)
+    }
 
     init(
-        leader: NodeID, eventLoop: any EventLoop, options: Options, copies: CopyThrottle,
+        leader: NodeID, eventLoop: any EventLoop, options: Options, copies: ReplicationThrottle,
         connect: @escaping ConnectToLeader,
         brokerEpoch: @escaping @Sendable () -> BrokerEpoch, logger: Logger
     ) {
@@ -89,8 +91,8 @@ final class ReplicaFetcher: @unchecked Sendable {
         eventLoop.preconditionInEventLoop()
         if let address, address == (host, port) { return }
         address = (host, port)
-        hangUp()
-        connectIfWanted()
+        disconnect()
+        connectIfNeeded()
     }
 
     /// Applies new limits from the next message on.
@@ -98,20 +100,20 @@ final class ReplicaFetcher: @unchecked Sendable {
         eventLoop.preconditionInEventLoop()
         options.maxWait = maxWait
         options.maxBytes = maxBytes
-        guard case .open = link else { return }
-        beat?.cancel()
-        startBeat()
+        guard case .open = connectionState else { return }
+        heartbeat?.cancel()
+        startHeartbeat()
     }
 
     /// - Parameter isCopying: whether the replica is being added, and so is throttled.
     func follow(_ replica: Replica, position: PartitionFollower.Position, isCopying: Bool) {
         eventLoop.preconditionInEventLoop()
-        if case .closed = link { return }
+        if case .closed = connectionState { return }
         turns.remove(replica.id)
         if isCopying { turns.add(replica.id) }
-        followed[replica.id] = Followed(replica: replica, position: position)
-        tell(replica.id, position)
-        connectIfWanted()
+        followed[replica.id] = PartitionFetchState(replica: replica, position: position)
+        report(replica.id, position)
+        connectIfNeeded()
     }
 
     /// Starts or stops throttling a replica.
@@ -121,7 +123,7 @@ final class ReplicaFetcher: @unchecked Sendable {
         if isCopying {
             turns.add(id)
         } else if turns.remove(id) {
-            ask(id)
+            fetch(id)
         }
     }
 
@@ -131,49 +133,49 @@ final class ReplicaFetcher: @unchecked Sendable {
         guard let entry = followed[id], entry.position.leaderEpoch <= leaderEpoch else { return }
         followed[id] = nil
         turns.remove(id)
-        tellSoon(of: id)
+        scheduleUpdate(of: id)
     }
 
     func close() {
         eventLoop.preconditionInEventLoop()
-        hangUp()
-        turns.restAll()
-        link = .closed
+        disconnect()
+        turns.releaseAll()
+        connectionState = .closed
         followed = [:]
     }
 
     // MARK: The connection
 
-    private func connectIfWanted() {
-        guard case .none = link, let address, !followed.isEmpty else { return }
+    private func connectIfNeeded() {
+        guard case .none = connectionState, let address, !followed.isEmpty else { return }
         connections += 1
         let number = connections
-        let connection = connect(address.host, address.port, eventLoop) { [self] news in
-            heard(news, on: number)
+        let connection = connect(address.host, address.port, eventLoop) { [self] event in
+            handle(event, on: number)
         }
-        link = .open(connection, number: number, brokerEpoch())
+        connectionState = .open(connection, number: number, brokerEpoch())
         // The leader keeps no state of earlier connections, and their responses never arrive.
         for id in followed.keys {
-            followed[id]?.question = 0
-            followed[id]?.isAsking = false
+            followed[id]?.fetchID = 0
+            followed[id]?.isFetchPending = false
         }
-        for (id, entry) in followed { tell(id, entry.position) }
-        startBeat()
+        for (id, entry) in followed { report(id, entry.position) }
+        startHeartbeat()
     }
 
-    private func hangUp() {
-        switch link {
+    private func disconnect() {
+        switch connectionState {
         case .none, .closed: return
         case .open(let connection, _, _):
             // Deferred, because this may run inside a callback of the connection.
             eventLoop.execute { connection.close() }
         case .lost(let timer): timer.cancel()
         }
-        link = .none
-        news = []
-        turns.restAll()
-        beat?.cancel()
-        beat = nil
+        connectionState = .none
+        changedPartitions = []
+        turns.releaseAll()
+        heartbeat?.cancel()
+        heartbeat = nil
     }
 
     private func lost(_ error: Failure) {
@@ -182,27 +184,27 @@ final class ReplicaFetcher: @unchecked Sendable {
                 "failed to fetch from the leader; retrying",
                 metadata: ["leader": "\(leader)", "error": "\(error)"])
         }
-        hangUp()
+        disconnect()
         let first =
             error.isConnectionRefused
-            ? max(options.backoff, Self.pauseOfTheDead) : options.backoff
+            ? max(options.backoff, Self.connectionRefusedBackoff) : options.backoff
         let pause = Self.pause(first, after: lostConnections, limit: options.maxBackoff)
         lostConnections += 1
-        link = .lost(
+        connectionState = .lost(
             eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(pause.nanoseconds)) {
-                self.link = .none
-                self.connectIfWanted()
+                self.connectionState = .none
+                self.connectIfNeeded()
             })
     }
 
     /// A refused connection means that the process is gone, and each attempt encodes every partition.
-    private static let pauseOfTheDead = Duration.milliseconds(50)
+    private static let connectionRefusedBackoff = Duration.milliseconds(50)
 
     /// Larger responses hold the flow control window until they are appended; a partition has one smaller one at most.
-    private static let leastCounted = 16 << 10
+    private static let windowThresholdBytes = 16 << 10
 
     /// Shorter than any `replica.lag.time.max.ms`.
-    private static let leastBeat = Duration.milliseconds(50)
+    private static let minHeartbeatInterval = Duration.milliseconds(50)
 
     private static func pause(
         _ first: Duration, after failures: Int, limit: Duration
@@ -211,70 +213,71 @@ final class ReplicaFetcher: @unchecked Sendable {
     }
 
     /// Starts the heartbeats, which confirm that this broker is alive and that its reported positions still hold.
-    private func startBeat() {
-        let pause = TimeAmount.nanoseconds(max(options.maxWait / 2, Self.leastBeat).nanoseconds)
-        beat = eventLoop.scheduleRepeatedTask(initialDelay: pause, delay: pause) { _ in
-            guard case .open(_, _, let epoch) = self.link else { return }
+    private func startHeartbeat() {
+        let pause = TimeAmount.nanoseconds(
+            max(options.maxWait / 2, Self.minHeartbeatInterval).nanoseconds)
+        heartbeat = eventLoop.scheduleRepeatedTask(initialDelay: pause, delay: pause) { _ in
+            guard case .open(_, _, let epoch) = self.connectionState else { return }
             guard epoch == self.brokerEpoch(), !self.followed.isEmpty else {
                 // With a new broker epoch, all positions must be reported again.
-                self.hangUp()
-                return self.connectIfWanted()
+                self.disconnect()
+                return self.connectIfNeeded()
             }
-            self.tellNews()
+            self.sendUpdates()
         }
     }
 
     // MARK: Requests
 
     /// Reports a replica's position, and fetches from there unless such a fetch is already pending.
-    private func tell(_ id: TopicPartition, _ position: PartitionFollower.Position) {
+    private func report(_ id: TopicPartition, _ position: PartitionFollower.Position) {
         guard let entry = followed[id], entry.position.leaderEpoch == position.leaderEpoch else {
             return
         }
-        let isElsewhere =
+        let hasMoved =
             entry.position.offset != position.offset
             || entry.position.lastFetchedEpoch != position.lastFetchedEpoch
         followed[id]?.position = position
-        guard !entry.isAsking || isElsewhere else { return tellSoon(of: id) }
-        followed[id]?.isAsking = false
-        guard turns.contains(id) else { return ask(id) }
+        guard !entry.isFetchPending || hasMoved else { return scheduleUpdate(of: id) }
+        followed[id]?.isFetchPending = false
+        guard turns.contains(id) else { return fetch(id) }
         // No write waits for the position of a throttled replica.
-        turns.want(id, hasBegun: position.offset > position.logStartOffset)
+        turns.requestFetch(id, hasStarted: position.offset > position.logStartOffset)
     }
 
-    private func ask(_ id: TopicPartition) {
+    private func fetch(_ id: TopicPartition) {
         // Without a connection, every partition fetches after the reconnect.
-        guard case .open = link, followed[id] != nil else { return }
-        questions += 1
-        followed[id]?.question = questions
-        followed[id]?.isAsking = true
-        tellSoon(of: id)
+        guard case .open = connectionState, followed[id] != nil else { return }
+        lastFetchID += 1
+        followed[id]?.fetchID = lastFetchID
+        followed[id]?.isFetchPending = true
+        scheduleUpdate(of: id)
     }
 
-    private func tellSoon(of id: TopicPartition) {
-        guard case .open = link else { return }
-        news.insert(id)
-        guard !isTelling else { return }
-        isTelling = true
+    private func scheduleUpdate(of id: TopicPartition) {
+        guard case .open = connectionState else { return }
+        changedPartitions.insert(id)
+        guard !isSendScheduled else { return }
+        isSendScheduled = true
         eventLoop.assumeIsolated().execute {
-            self.isTelling = false
-            if !self.news.isEmpty { self.tellNews() }
+            self.isSendScheduled = false
+            if !self.changedPartitions.isEmpty { self.sendUpdates() }
         }
     }
 
-    private func tellNews() {
-        guard case .open(let connection, _, let epoch) = link else { return }
-        let words = news.compactMap { id -> FollowerWord? in
-            guard let entry = followed[id] else { return FollowerWord(leaving: id) }
+    private func sendUpdates() {
+        guard case .open(let connection, _, let epoch) = connectionState else { return }
+        let updates = changedPartitions.compactMap { id -> FollowerUpdate? in
+            guard let entry = followed[id] else { return FollowerUpdate(leaving: id) }
             // The leader does not know a replica before its first fetch, and would take any update for one.
-            guard entry.question > 0 else { return nil }
-            return FollowerWord(id: id, position: entry.position, question: entry.question)
+            guard entry.fetchID > 0 else { return nil }
+            return FollowerUpdate(id: id, position: entry.position, fetchID: entry.fetchID)
         }
-        news = []
-        connection.tell(
+        changedPartitions = []
+        connection.send(
             ReplicaFetchRequest(
                 clusterID: options.clusterID, follower: options.nodeID, brokerEpoch: epoch,
-                maxBytes: options.maxBytes, words: words, servedBytes: servedBytes))
+                maxBytes: options.maxBytes, updates: updates, servedBytes: servedBytes))
     }
 
     /// The bytes per second that clients read from this broker, which all replicas count together.
@@ -284,69 +287,69 @@ final class ReplicaFetcher: @unchecked Sendable {
 
     // MARK: Responses
 
-    private func heard(_ news: LeaderNews, on number: UInt64) {
+    private func handle(_ event: LeaderEvent, on number: UInt64) {
         eventLoop.preconditionInEventLoop()
         // Ignore late events of a closed connection.
-        guard case .open(let connection, number, _) = link else { return }
-        switch news {
+        guard case .open(let connection, number, _) = connectionState else { return }
+        switch event {
         case .lost(let error):
             lost(error)
-        case .answers(let answers, let size):
+        case .responses(let responses, let size):
             if lostConnections > 0 {
                 lostConnections = 0
                 logger.info("fetching from the leader again", metadata: ["leader": "\(leader)"])
             }
-            take(answers, size: size, from: connection)
+            dispatch(responses, size: size, from: connection)
         }
     }
 
-    private func take(
-        _ answers: [FollowerAnswer], size: Int, from connection: any LeaderConnection
+    private func dispatch(
+        _ responses: [FollowerResponse], size: Int, from connection: any LeaderConnection
     ) {
-        var shares: [ObjectIdentifier: [FollowerDelivery]] = [:]
+        var byShard: [ObjectIdentifier: [FollowerDelivery]] = [:]
         var unread = size
-        for answer in answers {
+        for response in responses {
             // P9: only the response to the latest fetch counts; the replica may have moved since an older one.
-            guard let entry = followed[answer.id], entry.isAsking,
-                entry.question == answer.question
+            guard let entry = followed[response.id], entry.isFetchPending,
+                entry.fetchID == response.fetchID
             else { continue }
             // A high watermark update alone leaves the fetch pending.
-            if !answer.content.isEmpty { followed[answer.id]?.isAsking = false }
+            if !response.content.isEmpty { followed[response.id]?.isFetchPending = false }
             // A newer high watermark may come before records that are still being read.
-            if case .batches(let bytes) = answer.content,
-                bytes.readableBytes > 0 || entry.position.offset >= answer.highWatermark
+            if case .batches(let bytes) = response.content,
+                bytes.readableBytes > 0 || entry.position.offset >= response.highWatermark
             {
                 turns.received(
-                    answer.id, bytes: bytes.readableBytes, hasMore: answer.hasMore,
-                    at: CopyProgress(offset: entry.position.offset, end: answer.highWatermark))
+                    response.id, bytes: bytes.readableBytes, hasMore: response.hasMore,
+                    at: CatchUpProgress(offset: entry.position.offset, end: response.highWatermark))
             }
             // Small responses release the window at once, which saves a hop between event loops.
-            let isCounted = answer.content.byteCount > Self.leastCounted
-            if isCounted { unread -= answer.content.byteCount }
-            shares[ObjectIdentifier(entry.replica.shard), default: []].append(
+            let isCounted = response.content.byteCount > Self.windowThresholdBytes
+            if isCounted { unread -= response.content.byteCount }
+            byShard[ObjectIdentifier(entry.replica.shard), default: []].append(
                 FollowerDelivery(
-                    replica: entry.replica, question: answer.question, asked: entry.position,
-                    leaderEpoch: answer.leaderEpoch, fetchOffset: answer.fetchOffset,
-                    highWatermark: answer.highWatermark, logStartOffset: answer.logStartOffset,
-                    hasMore: answer.hasMore, content: answer.content, isCounted: isCounted))
+                    replica: entry.replica, fetchID: response.fetchID, requested: entry.position,
+                    leaderEpoch: response.leaderEpoch, fetchOffset: response.fetchOffset,
+                    highWatermark: response.highWatermark, logStartOffset: response.logStartOffset,
+                    hasMore: response.hasMore, content: response.content, isCounted: isCounted))
         }
-        connection.taken(unread)
-        for deliveries in shares.values {
+        connection.consumed(unread)
+        for deliveries in byShard.values {
             guard let eventLoop = deliveries.first?.replica.eventLoop else { continue }
-            let round = ReplicaFetchRound(
+            let batch = FollowerAppendBatch(
                 fetcher: self, connection: connection, deliveries: deliveries)
-            eventLoop.runNow { round.run() }
+            eventLoop.runNow { batch.run() }
         }
     }
 
     /// Backs off after a replica's fetch or append has failed.
-    func failed(_ id: TopicPartition, question: UInt64, isFull: Bool) {
+    func failed(_ id: TopicPartition, fetchID: UInt64, isFull: Bool) {
         eventLoop.preconditionInEventLoop()
         // Otherwise the replica has sent a newer fetch meanwhile.
-        guard let entry = followed[id], !entry.isAsking || entry.question == question else {
+        guard let entry = followed[id], !entry.isFetchPending || entry.fetchID == fetchID else {
             return
         }
-        followed[id]?.isAsking = false
+        followed[id]?.isFetchPending = false
         followed[id]?.failures += 1
         turns.failed(id)
         let pause =
@@ -355,8 +358,8 @@ final class ReplicaFetcher: @unchecked Sendable {
             : Self.pause(
                 options.backoff, after: entry.failures, limit: options.maxPartitionBackoff)
         eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(pause.nanoseconds)) {
-            guard let entry = self.followed[id], !entry.isAsking else { return }
-            self.tell(id, entry.position)
+            guard let entry = self.followed[id], !entry.isFetchPending else { return }
+            self.report(id, entry.position)
         }
     }
 
@@ -369,13 +372,13 @@ final class ReplicaFetcher: @unchecked Sendable {
             // The leader knows which high watermark it has sent.
             var known = entry.position
             known.highWatermark = position.highWatermark
-            if !entry.isAsking || known != position { tell(id, position) }
+            if !entry.isFetchPending || known != position { report(id, position) }
         }
     }
 
     /// Reports a position that has changed without a response, or asks the leader to resend its state.
     func moved(_ id: TopicPartition, to position: PartitionFollower.Position) {
         eventLoop.preconditionInEventLoop()
-        tell(id, position)
+        report(id, position)
     }
 }

@@ -17,7 +17,7 @@ final class ReplicaFetchers: Sendable {
     }
 
     /// The replication throttle for replicas that are being added.
-    private let copies: CopyThrottle
+    private let copies: ReplicationThrottle
     private let connect: ConnectToLeader
     private let eventLoops: [any EventLoop]
     private let brokerEpoch: @Sendable () -> BrokerEpoch
@@ -26,7 +26,7 @@ final class ReplicaFetchers: Sendable {
     private let state: Mutex<State>
 
     init(
-        eventLoops: [any EventLoop], options: ReplicaFetcher.Options, copies: CopyThrottle,
+        eventLoops: [any EventLoop], options: ReplicaFetcher.Options, copies: ReplicationThrottle,
         connect: @escaping ConnectToLeader,
         brokerEpoch: @escaping @Sendable () -> BrokerEpoch, logger: Logger
     ) {
@@ -49,7 +49,7 @@ final class ReplicaFetchers: Sendable {
             let contact = LeaderContact(now: SystemClock.now)
             let fetcher = ReplicaFetcher(
                 leader: leader, eventLoop: eventLoops[state.fetchers.count % eventLoops.count],
-                options: state.options, copies: copies, connect: contact.noting(connect),
+                options: state.options, copies: copies, connect: contact.observing(connect),
                 brokerEpoch: brokerEpoch, logger: logger)
             state.fetchers[leader] = fetcher
             state.contacts[leader] = contact
@@ -84,8 +84,8 @@ final class ReplicaFetchers: Sendable {
     }
 
     /// Returns how long this broker has been disconnected from `leader`; zero while it is connected.
-    func silence(of leader: NodeID, now: MonotonicTime) -> Duration {
-        state.withLock { $0.contacts[leader] }?.silence(now: now) ?? .zero
+    func timeDisconnected(of leader: NodeID, now: MonotonicTime) -> Duration {
+        state.withLock { $0.contacts[leader] }?.timeDisconnected(now: now) ?? .zero
     }
 
     func update(addresses: [NodeID: Endpoint]) {

@@ -6,7 +6,7 @@ import Synchronization
 /// Followers report it to their leaders, which use it to spread consumers; see `ReplicaSelection`.
 package final class ServedBytes: Sendable {
     private struct State {
-        var lookedAt: MonotonicTime
+        var sampledAt: MonotonicTime
         var countedBytes: Int64 = 0
         var rate = 0.0
     }
@@ -21,7 +21,7 @@ package final class ServedBytes: Sendable {
     private static let weight = 0.3
 
     init(now: MonotonicTime = SystemClock.now) {
-        state = Mutex(State(lookedAt: now))
+        state = Mutex(State(sampledAt: now))
     }
 
     package func add(_ count: Int) {
@@ -30,14 +30,14 @@ package final class ServedBytes: Sendable {
 
     package func rate(now: MonotonicTime) -> Int64 {
         state.withLock { state in
-            let time = now - state.lookedAt
+            let time = now - state.sampledAt
             guard time >= Self.interval else { return Int64(state.rate) }
             let counted = total.load(ordering: .relaxed)
             let newest = Double(counted &- state.countedBytes) / (Double(time.nanoseconds) / 1e9)
             // After a long gap the old rate is meaningless.
             let weight = time > Self.interval * 5 ? 1 : Self.weight
             state.rate += weight * (newest - state.rate)
-            state.lookedAt = now
+            state.sampledAt = now
             state.countedBytes = counted
             return Int64(state.rate)
         }

@@ -54,7 +54,7 @@ struct CompactionReader {
         }
         do throws(RecordError) {
             try header.checkCRC(of: batch)
-            try sequence.take(header)
+            try sequence.accept(header)
         } catch {
             throw corrupt(error)
         }
@@ -75,7 +75,7 @@ struct CompactionReader {
         var scanner = BatchScanner(
             file, from: position, to: segment.size, checksCRC: true, window: Self.window)
         let step = try io { () throws(FileError) in try scanner.next() }
-        if case .flaw(let error, _) = step { throw corrupt(error) }
+        if case .invalid(let error, _) = step { throw corrupt(error) }
     }
 
     private func parseHeader() throws(RecordError) -> RecordBatchHeader {
@@ -102,7 +102,7 @@ struct CompactionReader {
 struct CompactionWriter {
     private static let window = 1 << 20
 
-    private let survey: CompactionSurvey
+    private let snapshot: CompactionSnapshot
     private let name: SegmentName
     private var file: (any File)?
     private var pending = ByteBuffer()
@@ -116,32 +116,33 @@ struct CompactionWriter {
     private var placeholders = 0
     private var hasChanges = false
 
-    init(_ survey: CompactionSurvey, base: Offset) {
-        self.survey = survey
+    init(_ snapshot: CompactionSnapshot, base: Offset) {
+        self.snapshot = snapshot
         name = SegmentName(base)
-        index = SegmentIndex(baseOffset: base, interval: survey.config.indexIntervalBytes)
+        index = SegmentIndex(baseOffset: base, interval: snapshot.config.indexIntervalBytes)
     }
 
     var size: Int { written + pending.readableBytes }
-    private var path: String { "\(survey.directory)/\(name.cleaned)" }
+    private var path: String { "\(snapshot.directory)/\(name.cleaned)" }
 
     /// Whether the output differs from its single source segment.
     var isChanged: Bool { hasChanges || placeholders != 0 }
 
     /// Whether another source segment fits in the same file.
-    func hasRoom(for item: CompactionSurvey.Item) -> Bool {
+    func hasCapacity(for item: CompactionSnapshot.Item) -> Bool {
         let (total, overflow) = size.addingReportingOverflow(item.size)
-        let entries = index.offsets.count + item.size / max(1, survey.config.indexIntervalBytes) + 1
-        return !overflow && total <= min(survey.config.segmentBytes, Int(Int32.max))
+        let entries =
+            index.offsets.count + item.size / max(1, snapshot.config.indexIntervalBytes) + 1
+        return !overflow && total <= min(snapshot.config.segmentBytes, Int(Int32.max))
             && item.endOffset - name.baseOffset <= Int64(Int32.max)
-            && entries * 12 <= survey.config.maxIndexBytes
+            && entries * 12 <= snapshot.config.maxIndexBytes
     }
 
     mutating func add(
-        _ header: RecordBatchHeader, _ batch: ByteBuffer, _ verdict: BatchVerdict,
+        _ header: RecordBatchHeader, _ batch: ByteBuffer, _ decision: BatchDecision,
         _ progress: inout CompactionProgress
     ) throws(LogError) {
-        switch verdict {
+        switch decision {
         case .kept:
             try closeGap(progress)
             try write(header, batch, progress)
@@ -211,11 +212,11 @@ struct CompactionWriter {
 
     private mutating func openFile() throws(LogError) -> any File {
         if let file { return file }
-        let (path, permit) = (path, survey.permit)
+        let (path, permit) = (path, snapshot.permit)
         // Under the folder's lock, because the path may belong to another log by now.
         let file = try io { () throws(FileError) in
-            try survey.files.withState { state, fileSystem throws(FileError) -> (any File)? in
-                guard state.path != nil, survey.files.permit == permit, state.swap == nil else {
+            try snapshot.files.withState { state, fileSystem throws(FileError) -> (any File)? in
+                guard state.path != nil, snapshot.files.permit == permit, state.swap == nil else {
                     return nil
                 }
                 return try fileSystem.open(path, .create)
@@ -234,12 +235,12 @@ struct CompactionWriter {
 
     func sync() throws(LogError) {
         guard let file else { return }
-        try survey.health.watch { () throws(FileError) in try file.sync() }
+        try snapshot.health.watch { () throws(FileError) in try file.sync() }
     }
 
     func discard() {
         guard file != nil else { return }
         // A leftover is removed at the next start.
-        try? survey.fileSystem.remove(path)
+        try? snapshot.fileSystem.remove(path)
     }
 }

@@ -3,7 +3,7 @@ import NIOCore
 import Records
 
 /// What compaction does with a batch.
-enum BatchVerdict {
+enum BatchDecision {
     case kept
     case replaced(ByteBuffer, RecordBatchHeader)
     /// `isPurged`: an expired tombstone or marker was removed from it, now or earlier.
@@ -13,21 +13,21 @@ enum BatchVerdict {
 /// Reports a compaction's progress, for throttling and monitoring.
 struct CompactionProgress {
     let totalBytes: Int
-    let pace: @Sendable (Int, Double) throws(LogError) -> Void
+    let throttle: @Sendable (Int, Double) throws(LogError) -> Void
     private var readBytes = 0
 
-    init(totalBytes: Int, pace: @escaping @Sendable (Int, Double) throws(LogError) -> Void) {
+    init(totalBytes: Int, throttle: @escaping @Sendable (Int, Double) throws(LogError) -> Void) {
         self.totalBytes = totalBytes
-        self.pace = pace
+        self.throttle = throttle
     }
 
     mutating func read(_ bytes: Int) throws(LogError) {
         readBytes += bytes
-        try pace(bytes, fraction)
+        try throttle(bytes, fraction)
     }
 
     func willWrite(_ bytes: Int) throws(LogError) {
-        try pace(bytes, fraction)
+        try throttle(bytes, fraction)
     }
 
     private var fraction: Double {
@@ -36,7 +36,7 @@ struct CompactionProgress {
 }
 
 /// The offsets of each producer's last data batch and last marker in the dirty range.
-struct ProducerEnds {
+struct LastProducerOffsets {
     private struct End {
         var data: Offset?
         var marker: Offset?
@@ -47,7 +47,7 @@ struct ProducerEnds {
     private static let maxCount = 1 << 20
 
     /// Records a batch, in offset order; returns false if the producer limit is reached.
-    mutating func note(_ header: RecordBatchHeader) -> Bool {
+    mutating func record(_ header: RecordBatchHeader) -> Bool {
         guard header.producerID >= 0 else { return true }
         guard ends.count < Self.maxCount || ends[header.producerID] != nil else { return false }
         if header.isControl {

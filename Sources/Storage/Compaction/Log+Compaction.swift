@@ -16,20 +16,20 @@ extension Log {
     /// - Parameters:
     ///   - limit: the last stable offset.
     ///   - committedEnd: the high watermark.
-    package func compactionSurvey(
+    package func compactionSnapshot(
         below limit: Offset, committedEnd: Offset? = nil
-    ) -> CompactionSurvey {
+    ) -> CompactionSnapshot {
         // S9: a key's last value is kept. A record may be removed only in favor of a later one that is durable.
         let limit = min(limit, durableOffset)
         let committedEnd = max(limit, min(committedEnd ?? limit, durableOffset))
         let items = segments.enumerated().map { index, segment in
             let isActive = index == segments.count - 1
-            return CompactionSurvey.Item(
+            return CompactionSnapshot.Item(
                 baseOffset: segment.baseOffset,
                 endOffset: isActive ? logEndOffset : segments[index + 1].baseOffset,
                 size: segment.size, isActive: isActive, maxTimestamp: segment.maxTimestamp)
         }
-        return CompactionSurvey(
+        return CompactionSnapshot(
             items: items, start: logStartOffset, firstDirty: firstDirtyOffset, limit: limit,
             committedEnd: committedEnd, generation: generation, epochs: epochs,
             config: config, directory: directory, fileSystem: fileSystem, files: files,
@@ -49,21 +49,22 @@ extension Log {
     package func rollForCompaction(_ policy: CompactionPolicy, now: Int64) throws(LogError) {
         let limit = [policy.maxLag, config.segmentAge].compactMap { $0 }.min()
         guard let limit, active.size > 0, let oldest = active.firstTimestamp, oldest >= 0,
-            CompactionSurvey.age(of: oldest, now) > limit
+            CompactionSnapshot.age(of: oldest, now) > limit
         else { return }
         try roll()
     }
 
     /// Whether something other than compaction has invalidated the snapshot.
-    package func isOutdated(_ survey: CompactionSurvey) -> Bool {
-        refusal != nil || survey.generation != generation || survey.start != logStartOffset
+    package func isOutdated(_ snapshot: CompactionSnapshot) -> Bool {
+        unavailableReason != nil || snapshot.generation != generation
+            || snapshot.start != logStartOffset
     }
 
     /// Replaces the source segments with `compacted`.
     ///
     /// - Returns: the replaced segments, to be removed after `concludeSwap`; `nil` if the log has changed since.
     package func install(_ compacted: CompactedSegment) throws(LogError) -> RetiredSegments? {
-        guard refusal == nil, compacted.generation == generation,
+        guard unavailableReason == nil, compacted.generation == generation,
             let first = segments.firstIndex(where: { $0.baseOffset == compacted.baseOffset }),
             first + compacted.sources.count < segments.count
         else { return nil }
@@ -91,7 +92,7 @@ extension Log {
             byteCount: old.reduce(0) { $0 + $1.size } - compacted.size)
         recentlyRead.removeAll { read in old.contains { $0 === read } }
         segments.replaceSubrange(old.indices, with: CollectionOfOne(segment))
-        noteRead(segment)
+        markRecentlyRead(segment)
         recent.forget(below: compacted.endOffset)
         files.retire(retired.names)
         // A failure is harmless, and recovery rebuilds the index.
@@ -100,8 +101,8 @@ extension Log {
     }
 
     /// Advances the first dirty offset, which `LogCompaction.finish` has checkpointed.
-    package func compacted(to offset: Offset, _ survey: CompactionSurvey) {
-        guard survey.generation == generation else { return }
+    package func compacted(to offset: Offset, _ snapshot: CompactionSnapshot) {
+        guard snapshot.generation == generation else { return }
         compactedTo = offset
     }
 }

@@ -13,7 +13,7 @@ package struct CompactionOptions: Sendable {
     /// Expired tombstones and markers are purged only below this offset, because a follower still copies the rest.
     package var purgeLimit = Offset.max
     /// Called with the bytes read or about to be written, and the progress from 0 to 1; may block, or throw to cancel.
-    package var pace: @Sendable (Int, Double) throws(LogError) -> Void = { _, _ in }
+    package var throttle: @Sendable (Int, Double) throws(LogError) -> Void = { _, _ in }
 
     package init(now: Int64) {
         self.now = now
@@ -54,17 +54,17 @@ package struct CompactionSummary: Sendable, Hashable {
 /// records they refer to by `CompactionPolicy.deleteRetention`. Each producer's last batch is kept even if empty, to
 /// preserve its sequence. P24: a batch that lost a tombstone or marker is flagged (`RecordBatchHeader.isPurged`).
 package struct LogCompaction: ~Copyable {
-    package let survey: CompactionSurvey
+    package let snapshot: CompactionSnapshot
     package let policy: CompactionPolicy
     package let options: CompactionOptions
     package private(set) var summary = CompactionSummary()
     /// The end of the range to compact.
     package private(set) var endOffset: Offset
 
-    private let need: CompactionNeed
+    private let backlog: CompactionBacklog
     private let map: OffsetMap
-    private var producers = ProducerEnds()
-    private var fates: TransactionFates?
+    private var producers = LastProducerOffsets()
+    private var outcomes: TransactionOutcomes?
     /// Producers with transactional records kept since their last marker.
     private var unmarked: Set<Int64> = []
     /// The markers removed from the current output segment.
@@ -76,18 +76,18 @@ package struct LogCompaction: ~Copyable {
     private var progress: CompactionProgress
 
     package init(
-        _ survey: CompactionSurvey, policy: CompactionPolicy, options: CompactionOptions
+        _ snapshot: CompactionSnapshot, policy: CompactionPolicy, options: CompactionOptions
     ) throws(LogError) {
-        var survey = survey
-        need = try survey.need(by: policy, now: options.now)
-        self.survey = survey
+        var snapshot = snapshot
+        backlog = try snapshot.backlog(by: policy, now: options.now)
+        self.snapshot = snapshot
         self.policy = policy
         self.options = options
-        endOffset = need.endOffset
+        endOffset = backlog.endOffset
         // A record is smaller than a map entry only in a batch that compresses well.
         map = OffsetMap(memory: options.memory)
         progress = CompactionProgress(
-            totalBytes: need.cleanBytes + 2 * need.dirtyBytes, pace: options.pace)
+            totalBytes: backlog.cleanBytes + 2 * backlog.dirtyBytes, throttle: options.throttle)
     }
 
     // MARK: The first pass
@@ -96,32 +96,32 @@ package struct LogCompaction: ~Copyable {
     ///
     /// - Throws: `LogError.corruptBatch` or `missingRecords` if the log is corrupt.
     package mutating func prepare() throws(LogError) -> Bool {
-        try survey.health.check()
+        try snapshot.health.check()
         // Conclude a swap that an earlier compaction left unfinished on a full disk.
-        try survey.health.watch { () throws(FileError) in try survey.files.concludeSwap() }
+        try snapshot.health.watch { () throws(FileError) in try snapshot.files.concludeSwap() }
         // Only one swap may be in progress.
-        try survey.health.watch { () throws(FileError) in
-            try survey.files.endFailedSwap(permit: survey.permit)
+        try snapshot.health.watch { () throws(FileError) in
+            try snapshot.files.endFailedSwap(permit: snapshot.permit)
         }
-        let first = survey.firstDirty
+        let first = snapshot.firstDirty
         var isFirst = true
-        for index in survey.items.indices {
-            let item = survey.items[index]
+        for index in snapshot.items.indices {
+            let item = snapshot.items[index]
             guard item.baseOffset < endOffset else { break }
             guard item.endOffset > first else { continue }
-            var reader = CompactionReader(survey.segment(item), epochs: survey.epochs)
+            var reader = CompactionReader(snapshot.segment(item), epochs: snapshot.epochs)
             while let (header, batch) = try reader.next(&progress) {
                 guard header.nextOffset > first else { continue }
-                if fates == nil, header.isTransactional, !header.isControl {
-                    fates = try findFates(from: item)
-                    if let undecided = fates?.firstUndecided {
+                if outcomes == nil, header.isTransactional, !header.isControl {
+                    outcomes = try findOutcomes(from: item)
+                    if let undecided = outcomes?.firstUndecided {
                         endOffset = min(endOffset, undecided)
                     }
                 }
                 guard header.baseOffset < endOffset else { break }
                 let full =
-                    producers.note(header)
-                    ? try note(header, batch, reader) : max(header.baseOffset, first)
+                    producers.record(header)
+                    ? try mapKeys(header, batch, reader) : max(header.baseOffset, first)
                 guard let full else { continue }
                 // The map is full. Stop at a segment boundary if possible, because a partly done segment is read again.
                 endOffset = isFirst ? full : item.baseOffset
@@ -133,13 +133,13 @@ package struct LogCompaction: ~Copyable {
     }
 
     /// Adds a batch's keys to the map, and returns the offset of the first record that did not fit.
-    private func note(
+    private func mapKeys(
         _ header: RecordBatchHeader, _ batch: ByteBuffer, _ reader: CompactionReader
     ) throws(LogError) -> Offset? {
         // Consumers never see these records, so they supersede nothing.
-        guard !header.isControl, fates?.isAborted(header) != true else { return nil }
+        guard !header.isControl, outcomes?.isAborted(header) != true else { return nil }
         var full: Offset?
-        let (first, end) = (survey.firstDirty, endOffset)
+        let (first, end) = (snapshot.firstDirty, endOffset)
         do throws(RecordError) {
             try RecordBatches.forEachRecord(of: batch, header) { record in
                 guard record.offset < end else { return false }
@@ -155,24 +155,26 @@ package struct LogCompaction: ~Copyable {
     }
 
     /// Reads ahead to find the outcome of every transaction with records in the range to compact.
-    private mutating func findFates(
-        from start: CompactionSurvey.Item
-    ) throws(LogError) -> TransactionFates {
-        var fates = TransactionFates()
-        for item in survey.items where item.baseOffset >= start.baseOffset {
-            guard item.baseOffset < survey.committedEnd else { break }
+    private mutating func findOutcomes(
+        from start: CompactionSnapshot.Item
+    ) throws(LogError) -> TransactionOutcomes {
+        var outcomes = TransactionOutcomes()
+        for item in snapshot.items where item.baseOffset >= start.baseOffset {
+            guard item.baseOffset < snapshot.committedEnd else { break }
             // Past the range, read only until all its transactions are decided.
-            if item.baseOffset >= endOffset, fates.firstUndecided.map({ $0 >= endOffset }) ?? true {
+            if item.baseOffset >= endOffset,
+                outcomes.firstUndecided.map({ $0 >= endOffset }) ?? true
+            {
                 break
             }
-            var reader = CompactionReader(survey.segment(item), epochs: survey.epochs)
+            var reader = CompactionReader(snapshot.segment(item), epochs: snapshot.epochs)
             while let (header, batch) = try reader.next(&progress) {
-                guard header.nextOffset <= survey.committedEnd else { break }
-                fates.note(
+                guard header.nextOffset <= snapshot.committedEnd else { break }
+                outcomes.record(
                     header, marker: header.isControl ? TransactionMarker(ofBatch: batch) : nil)
             }
         }
-        return fates
+        return outcomes
     }
 
     // MARK: The second pass
@@ -183,18 +185,20 @@ package struct LogCompaction: ~Copyable {
     /// `CompactedSegment.concludeSwap` regardless of the result.
     /// - Throws: as `prepare`, and `closed` if the log was truncated or closed.
     package mutating func next() throws(LogError) -> CompactedSegment? {
-        while nextItem < survey.items.count, survey.items[nextItem].baseOffset < endOffset {
-            let first = survey.items[nextItem]
-            var writer = CompactionWriter(survey, base: first.baseOffset)
+        while nextItem < snapshot.items.count, snapshot.items[nextItem].baseOffset < endOffset {
+            let first = snapshot.items[nextItem]
+            var writer = CompactionWriter(snapshot, base: first.baseOffset)
             removedMarkers = []
             purgedEnd = nil
             var isCommitting = false
             do throws(LogError) {
                 var sources: [CompactedSegment.Source] = []
                 var last = first
-                while nextItem < survey.items.count, survey.items[nextItem].baseOffset < endOffset {
-                    let item = survey.items[nextItem]
-                    guard sources.isEmpty || writer.hasRoom(for: item) else { break }
+                while nextItem < snapshot.items.count,
+                    snapshot.items[nextItem].baseOffset < endOffset
+                {
+                    let item = snapshot.items[nextItem]
+                    guard sources.isEmpty || writer.hasCapacity(for: item) else { break }
                     try filter(item, into: &writer)
                     sources.append(.init(baseOffset: item.baseOffset, size: item.size))
                     last = item
@@ -213,13 +217,13 @@ package struct LogCompaction: ~Copyable {
                 let segment = CompactedSegment(
                     sources: sources, endOffset: last.endOffset, size: writer.size,
                     index: writer.index, removedMarkers: removedMarkers, purgedEnd: purgedEnd,
-                    generation: survey.generation,
-                    directory: survey.directory, fileSystem: survey.fileSystem,
-                    folder: survey.files, health: survey.health)
+                    generation: snapshot.generation,
+                    directory: snapshot.directory, fileSystem: snapshot.fileSystem,
+                    folder: snapshot.files, health: snapshot.health)
                 isCommitting = true
-                let isCommitted = try survey.health.watch { () throws(FileError) in
-                    try survey.files.commitSwap(
-                        segment.name, end: segment.endOffset, permit: survey.permit)
+                let isCommitted = try snapshot.health.watch { () throws(FileError) in
+                    try snapshot.files.commitSwap(
+                        segment.name, end: segment.endOffset, permit: snapshot.permit)
                 }
                 isCommitting = false
                 guard isCommitted else { throw .closed }
@@ -234,41 +238,41 @@ package struct LogCompaction: ~Copyable {
     }
 
     private mutating func filter(
-        _ item: CompactionSurvey.Item, into writer: inout CompactionWriter
+        _ item: CompactionSnapshot.Item, into writer: inout CompactionWriter
     ) throws(LogError) {
-        var reader = CompactionReader(survey.segment(item), epochs: survey.epochs)
+        var reader = CompactionReader(snapshot.segment(item), epochs: snapshot.epochs)
         while let (header, batch) = try reader.next(&progress) {
-            let verdict: BatchVerdict
+            let decision: BatchDecision
             do throws(RecordError) {
-                verdict = try judge(header, batch)
+                decision = try decide(header, batch)
             } catch {
                 throw reader.corrupt(error)
             }
-            try writer.add(header, batch, verdict, &progress)
+            try writer.add(header, batch, decision, &progress)
         }
         guard reader.nextOffset == item.endOffset else {
             throw .missingRecords(from: reader.nextOffset, to: item.endOffset)
         }
     }
 
-    private mutating func judge(
+    private mutating func decide(
         _ header: RecordBatchHeader, _ batch: ByteBuffer
-    ) throws(RecordError) -> BatchVerdict {
+    ) throws(RecordError) -> BatchDecision {
         if header.isPlaceholder { return .dropped(isPurged: header.isPurged) }
         guard header.baseOffset < endOffset else {
-            note(kept: header)
+            track(kept: header)
             return .kept
         }
-        if header.isControl { return try judgeMarker(header, batch) }
+        if header.isControl { return try decideMarker(header, batch) }
         guard header.recordCount > 0 else {
             return isLast(header) ? .kept : .dropped(isPurged: header.isPurged)
         }
-        return try judgeRecords(header, batch, mayPurge: header.nextOffset <= options.purgeLimit)
+        return try decideRecords(header, batch, mayPurge: header.nextOffset <= options.purgeLimit)
     }
 
-    private mutating func judgeRecords(
+    private mutating func decideRecords(
         _ header: RecordBatchHeader, _ batch: ByteBuffer, mayPurge: Bool
-    ) throws(RecordError) -> BatchVerdict {
+    ) throws(RecordError) -> BatchDecision {
         let before = summary
         var filtered = try filtering(header, batch, mayPurge: mayPurge)
         let purges = summary.removedTombstones > before.removedTombstones
@@ -278,16 +282,16 @@ package struct LogCompaction: ~Copyable {
             // P24: no purge without its mark. A compressed batch may be too large to take one.
             if case .unchanged = filtered {
                 summary = before
-                return try judgeRecords(header, batch, mayPurge: false)
+                return try decideRecords(header, batch, mayPurge: false)
             }
         }
         if purges { purgedEnd = header.nextOffset }
         switch filtered {
         case .unchanged:
-            note(kept: header)
+            track(kept: header)
             return .kept
         case .changed(let batch, let new):
-            note(kept: new)
+            track(kept: new)
             return .replaced(batch, new)
         case .emptied:
             let isPurged = purges || header.isPurged
@@ -301,17 +305,17 @@ package struct LogCompaction: ~Copyable {
     private func isLast(_ header: RecordBatchHeader) -> Bool {
         guard header.producerID >= 0 else { return false }
         // For producers without state, the record's age decides, as it did for their expiry.
-        let isKnown = survey.producers.contains(header.producerID)
+        let isKnown = snapshot.producers.contains(header.producerID)
         guard
             isKnown
                 || header.maxTimestamp >= 0
-                    && CompactionSurvey.age(of: header.maxTimestamp, options.now)
+                    && CompactionSnapshot.age(of: header.maxTimestamp, options.now)
                         < options.producerRetention
         else { return false }
         return producers.isLast(header)
     }
 
-    private mutating func note(kept header: RecordBatchHeader) {
+    private mutating func track(kept header: RecordBatchHeader) {
         guard header.isTransactional else { return }
         if header.isControl {
             unmarked.remove(header.producerID)
@@ -320,9 +324,9 @@ package struct LogCompaction: ~Copyable {
         }
     }
 
-    private mutating func judgeMarker(
+    private mutating func decideMarker(
         _ header: RecordBatchHeader, _ batch: ByteBuffer
-    ) throws(RecordError) -> BatchVerdict {
+    ) throws(RecordError) -> BatchDecision {
         // Keep the marker while records of its transaction remain, because only it says that they were committed.
         guard unmarked.remove(header.producerID) == nil else { return .kept }
         if let horizon = header.deleteHorizon, horizon <= options.now {
@@ -347,7 +351,7 @@ package struct LogCompaction: ~Copyable {
     private mutating func filtering(
         _ header: RecordBatchHeader, _ batch: ByteBuffer, mayPurge: Bool
     ) throws(RecordError) -> FilteredBatch {
-        let isAborted = fates?.isAborted(header) ?? false
+        let isAborted = outcomes?.isAborted(header) ?? false
         let isPastHorizon = header.deleteHorizon.map { $0 <= options.now } ?? false
         var counts = summary
         let (map, end) = (map, endOffset)
@@ -384,8 +388,8 @@ package struct LogCompaction: ~Copyable {
 
     /// Durably checkpoints the end of compaction; returns false if the log was truncated meanwhile.
     package func finish() throws(LogError) -> Bool {
-        guard let store = survey.store else { return true }
-        return try store.noteCompacted(
-            survey.folder, to: endOffset, generation: survey.generation)
+        guard let store = snapshot.store else { return true }
+        return try store.setCompacted(
+            snapshot.folder, to: endOffset, generation: snapshot.generation)
     }
 }

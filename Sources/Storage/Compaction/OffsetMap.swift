@@ -10,7 +10,7 @@ package final class OffsetMap {
     private struct Entry {
         var key: KeyHash
         /// The offset plus one; 0 for a free slot.
-        var place: Int64
+        var offsetPlusOne: Int64
     }
 
     private let entries: UnsafeMutableBufferPointer<Entry>
@@ -39,19 +39,19 @@ package final class OffsetMap {
     package func put(_ key: UnsafeRawBufferPointer, _ offset: Offset) -> Bool {
         let key = hasher.hash(key)
         let slot = slot(of: key)
-        if entries[slot].place == 0 {
+        if entries[slot].offsetPlusOne == 0 {
             guard count < capacity else { return false }
             count += 1
             entries[slot].key = key
         }
-        entries[slot].place = offset.rawValue + 1
+        entries[slot].offsetPlusOne = offset.rawValue + 1
         return true
     }
 
     /// Returns the last offset of `key`, or `nil` if it is absent.
     package func offset(of key: UnsafeRawBufferPointer) -> Offset? {
-        let place = entries[slot(of: hasher.hash(key))].place
-        return place == 0 ? nil : Offset(place - 1)
+        let offsetPlusOne = entries[slot(of: hasher.hash(key))].offsetPlusOne
+        return offsetPlusOne == 0 ? nil : Offset(offsetPlusOne - 1)
     }
 
     /// The slot that holds `key`, or would.
@@ -60,7 +60,7 @@ package final class OffsetMap {
         let count = UInt64(truncatingIfNeeded: entries.count)
         var slot = Int(truncatingIfNeeded: key.low.multipliedFullWidth(by: count).high)
         // Terminates, because a slot is always free.
-        while entries[slot].place != 0, entries[slot].key != key {
+        while entries[slot].offsetPlusOne != 0, entries[slot].key != key {
             slot += 1
             if slot == entries.count { slot = 0 }
         }

@@ -46,7 +46,7 @@ enum CheckpointFile: Int, CaseIterable, Comparable {
 }
 
 /// The checkpointed offsets of one log; `nil` where a file has no entry.
-struct NotedOffsets: Equatable {
+struct CheckpointedOffsets: Equatable {
     var recoveryPoint: Offset?
     var highWatermark: Offset?
     var logStart: Offset?

@@ -41,7 +41,7 @@ package protocol LogCheckpointStore: AnyObject, Sendable {
         _ folder: String, to offset: Offset, generation: UInt64
     ) throws(LogError) -> Bool
     /// Sets the end of compaction; returns false if the log was truncated since `generation`.
-    func noteCompacted(
+    func setCompacted(
         _ folder: String, to offset: Offset?, generation: UInt64
     ) throws(LogError) -> Bool
 }

@@ -105,19 +105,19 @@ package final class LogCopy {
     ///
     /// - Parameter throttle: called with the size of each chunk; may block, or throw to cancel.
     package func copy(
-        _ plan: Plan, pace: (Int) throws(LogError) -> Void = { _ in }
+        _ plan: Plan, throttle: (Int) throws(LogError) -> Void = { _ in }
     ) throws(LogError) {
-        try copy(plan, checksSealed: true, pace: pace)
+        try copy(plan, checksSealed: true, throttle: throttle)
     }
 
     private func copy(
-        _ plan: Plan, checksSealed: Bool, pace: (Int) throws(LogError) -> Void
+        _ plan: Plan, checksSealed: Bool, throttle: (Int) throws(LogError) -> Void
     ) throws(LogError) {
         if generation != plan.generation {
             copied = [:]
             generation = plan.generation
         }
-        try removeForeign(plan)
+        try removeObsolete(plan)
         let total = plan.byteCount
         var done = total - missing(of: plan)
         progress.set(copied: done, total: total)
@@ -132,12 +132,12 @@ package final class LogCopy {
                     count throws(LogError) in
                     done += count
                     progress.set(copied: done, total: total)
-                    try pace(count)
+                    try throttle(count)
                 }
             } catch {
                 // Retention or compaction may have removed or replaced the segment, which the next plan will show.
                 switch error {
-                case .io(let cause) where cause.isOfLostFile: break
+                case .io(let cause) where cause.isFileGone: break
                 case .missingRecords: break
                 default: throw error
                 }
@@ -148,7 +148,7 @@ package final class LogCopy {
     }
 
     /// Removes the files of segments that are no longer in the plan.
-    private func removeForeign(_ plan: Plan) throws(LogError) {
+    private func removeObsolete(_ plan: Plan) throws(LogError) {
         let names = Set(plan.parts.filter { known($0, in: plan) > 0 || $0.size == 0 }.map(\.name))
         try io { () throws(FileError) in
             for file in try fileSystem.contents(of: futurePath) {
@@ -161,7 +161,7 @@ package final class LogCopy {
 
     private func copy(
         _ part: Plan.Part, from start: Int, isChecked: Bool,
-        pace: (Int) throws(LogError) -> Void
+        throttle: (Int) throws(LogError) -> Void
     ) throws(LogError) {
         let name = part.name.log
         let old = try io { () throws(FileError) in
@@ -188,7 +188,7 @@ package final class LogCopy {
                 try new.write(UnsafeRawBufferPointer(rebasing: buffer[..<count]), at: position)
             }
             position += count
-            try pace(count)
+            try throttle(count)
         }
         try target.health.watch { () throws(FileError) in try new.sync() }
         if !part.isActive {
@@ -209,13 +209,13 @@ package final class LogCopy {
     /// Verifies the checksums of a copied segment.
     private func check(_ file: any File, _ part: Plan.Part) throws(LogError) {
         var scanner = BatchScanner(
-            file, from: BatchPlace(position: 0, known: .baseOffset(part.name.baseOffset)),
+            file, from: BatchLocation(position: 0, known: .baseOffset(part.name.baseOffset)),
             to: part.size, checksCRC: true, window: Self.chunkBytes)
         while true {
             switch try io({ () throws(FileError) in try scanner.next() }) {
             case .batch: continue
             case .end: return
-            case .flaw(let error, let position):
+            case .invalid(let error, let position):
                 throw .corruptBatch(
                     segment: "\(futurePath)/\(part.name.log)", position: position, error)
             }
@@ -237,8 +237,8 @@ package final class LogCopy {
 
     /// Whether a file is specific to its folder or a leftover, and so is not copied.
     private static func isOwn(_ name: String) -> Bool {
-        name == PartitionMetadata.fileName || name == DamageMarker.fileName
-            || [".tmp", ".deleted", ".cleaned", ".swap", LogRecovery.anewSuffix].contains {
+        name == PartitionMetadata.fileName || name == CorruptionMarker.fileName
+            || [".tmp", ".deleted", ".cleaned", ".swap", LogRecovery.restartSuffix].contains {
                 name.hasSuffix($0)
             }
     }
@@ -325,7 +325,7 @@ package final class LogCopy {
 extension Log {
     /// Returns the segments to copy, or `nil` while the log is unavailable.
     package func copyPlan() -> LogCopy.Plan? {
-        guard refusal == nil else { return nil }
+        guard unavailableReason == nil else { return nil }
         return LogCopy.Plan(
             parts: segments.map { segment in
                 LogCopy.Plan.Part(

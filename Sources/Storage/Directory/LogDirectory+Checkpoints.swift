@@ -5,7 +5,7 @@ import Synchronization
 extension LogDirectory: LogCheckpointStore {
     /// Returns the checkpoint of the log in `folder`.
     package func checkpoint(of folder: String) -> LogCheckpoint {
-        state.withLock { $0.logs[folder].noted.checkpoint }
+        state.withLock { $0.logs[folder].checkpointed.checkpoint }
     }
 
     /// Durably checkpoints recovery points and high watermarks, given `Log.checkpoint` results by folder.
@@ -20,7 +20,7 @@ extension LogDirectory: LogCheckpointStore {
             }
         }
         // Piggyback on the periodic checkpoint.
-        try writeRegister()
+        try writeMetadataCheckpoint()
     }
 
     package func willTruncate(
@@ -52,7 +52,7 @@ extension LogDirectory: LogCheckpointStore {
     ) throws(LogError) {
         var before: Offset?
         try update { logs in
-            before = logs[folder].noted.logStart
+            before = logs[folder].checkpointed.logStart
             change(&logs)
         } undo: { logs in
             logs.set(.logStart, of: folder, to: before)
@@ -66,13 +66,13 @@ extension LogDirectory: LogCheckpointStore {
         try updateStart(of: folder) { logs in
             // A truncation has checkpointed its own log start offset, which may be lower.
             isCurrent = logs[folder].phase.generation == generation
-            guard isCurrent, offset > logs[folder].noted.logStart ?? -1 else { return }
+            guard isCurrent, offset > logs[folder].checkpointed.logStart ?? -1 else { return }
             logs.set(.logStart, of: folder, to: offset)
         }
         return isCurrent
     }
 
-    package func noteCompacted(
+    package func setCompacted(
         _ folder: String, to offset: Offset?, generation: UInt64
     ) throws(LogError) -> Bool {
         var isCurrent = false

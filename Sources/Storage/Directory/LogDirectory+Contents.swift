@@ -48,7 +48,7 @@ extension LogDirectory {
                 guard error.isUnreadable, entry.metadata != nil else { throw .io(error) }
             }
         }
-        let chosen = PartitionMetadata.choose(file: bytes, noted: entry.metadata)
+        let chosen = PartitionMetadata.choose(file: bytes, checkpointed: entry.metadata)
         if let chosen, chosen.isFromFile {
             state.withLock { $0.logs.setMetadata(chosen.metadata, of: folder) }
         }
@@ -119,7 +119,7 @@ extension LogDirectory {
             return 0
         }
         let segments = names.filter { $0.hasSuffix(".log") }.compactMap { SegmentName($0) }
-        let checkpoint = entry.noted.checkpoint
+        let checkpoint = entry.checkpointed.checkpoint
         let known = max(checkpoint.recoveryPoint, checkpoint.logStartOffset ?? 0)
         let first = segments.lastIndex { $0.baseOffset <= known } ?? 0
         return segments.dropFirst(first).reduce(0) { sum, segment in

@@ -56,7 +56,7 @@ extension LogDirectory {
     private func forget(
         _ deleted: [(folder: String, generation: UInt64?)]
     ) throws(LogError) {
-        try updateIfThereIsRoom { logs in
+        try updateToleratingFullDisk { logs in
             for (folder, generation) in deleted
             where logs[folder].phase.generation == generation {
                 logs.remove(folder)

@@ -17,7 +17,7 @@ extension LogDirectory {
     ) throws(LogError) -> (Log, RecoveryReport) {
         let (checkpoint, trust) = state.withLock { state in
             let entry = state.logs[folder]
-            var checkpoint = entry.noted.checkpoint
+            var checkpoint = entry.checkpointed.checkpoint
             // A unique generation keeps out checkpoints of an earlier log in the same folder.
             checkpoint.generation = openings.add(1, ordering: .relaxed).newValue << 32
             checkpoint.hasProducers = entry.hasProducers
@@ -80,7 +80,7 @@ extension LogDirectory {
         try update { logs in
             logs.setMetadata(metadata, of: folder.name)
             // The log had at least one record.
-            let known = logs[folder.name].noted.checkpoint
+            let known = logs[folder.name].checkpointed.checkpoint
             guard known.floor == 0 else { return }
             logs.set(.highWatermark, of: folder.name, to: (known.logStartOffset ?? 0) + 1)
         }
@@ -101,13 +101,13 @@ extension LogDirectory {
     /// Flushes and closes a log cleanly, so that the next start can skip its recovery.
     package func closeLog(_ log: Log) throws(LogError) {
         // Already closed, and possibly not cleanly.
-        if case .closed? = log.refusal { return }
-        let isDamaged = log.refusal != nil
+        if case .closed? = log.unavailableReason { return }
+        let isCorrupt = log.unavailableReason != nil
         try log.close(clean: true)
         let known = state.withLock { $0.logs[log.folder].metadata }
         // Without a summary the next start reads the folder.
         let closed: ClosedLog? =
-            if isDamaged {
+            if isCorrupt {
                 nil
             } else if log.isUnwritten, let known {
                 ClosedLog(unwritten: known)
@@ -118,7 +118,7 @@ extension LogDirectory {
             // The log may have been deleted or closed already.
             guard case .open(let generation) = state.logs[log.folder].phase else { return }
             // No marker records that recovery stopped at a failed read.
-            let isUnchecked = isDamaged && log.wasOpenedUnreadable
+            let isUnchecked = isCorrupt && log.wasOpenedUnreadable
             state.logs.setPhase(
                 isUnchecked ? .unchecked : .closed(generation: generation, closed), of: log.folder)
             state.logs.setHasProducers(log.hasProducers, of: log.folder)

@@ -1,5 +1,3 @@
-import Essentials
-
 extension LogDirectory {
     /// The folder that keeps the last metadata log that was found corrupt, with its snapshots.
     package static let corruptMetadataFolder = metadataFolder + ".corrupt"

@@ -15,18 +15,18 @@ package struct StrayLog: Hashable, Sendable {
 /// Only the folder and its checkpoint entries are renamed, so the log can be restored.
 extension LogDirectory {
     /// Durably quarantines logs that are not open.
-    package func setAside(_ folders: [PartitionFolder]) throws(LogError) -> [StrayLog] {
+    package func quarantine(_ folders: [PartitionFolder]) throws(LogError) -> [StrayLog] {
         var strays: [StrayLog] = []
         for folder in folders {
             try checkIsPartition(folder.name)
             strays.append(
                 StrayLog(
                     name: RenamedFolder.stray.name(for: folder.name), folder: folder,
-                    topicID: try writeNameIfCut(folder.name)?.topicID))
+                    topicID: try writeNameIfTruncated(folder.name)?.topicID))
         }
         let renamed = strays
         // Checkpoint first: after a crash in between, `forgetDeleted` moves the entries back.
-        try updateIfThereIsRoom { logs in
+        try updateToleratingFullDisk { logs in
             for stray in renamed { logs.rename(stray.folder.name, to: stray.name) }
         }
         try health.watch { () throws(FileError) in
@@ -39,13 +39,13 @@ extension LogDirectory {
     }
 
     /// Restores a stray as a partition's folder, which must not exist.
-    package func bringBack(_ stray: StrayLog, as folder: PartitionFolder) throws(LogError) {
+    package func restore(_ stray: StrayLog, as folder: PartitionFolder) throws(LogError) {
         try checkIsPartition(folder.name)
         try health.watch { () throws(FileError) in
             try fileSystem.rename("\(path)/\(stray.name)", to: "\(path)/\(folder.name)")
             try fileSystem.syncDirectory(path)
         }
-        try updateIfThereIsRoom { logs in
+        try updateToleratingFullDisk { logs in
             // Existing checkpoints of the folder take precedence: they describe a log that was lost from there.
             logs.rename(stray.name, to: folder.name)
             // It is unknown how the log was closed, and whether it has producer state.
@@ -63,7 +63,7 @@ extension LogDirectory {
     }
 
     /// Stores the folder name in `partition.metadata` if the stray's name will truncate it, and returns the metadata.
-    private func writeNameIfCut(_ folder: String) throws(LogError) -> PartitionMetadata? {
+    private func writeNameIfTruncated(_ folder: String) throws(LogError) -> PartitionMetadata? {
         guard var metadata = try metadata(of: folder) else { return nil }
         guard RenamedFolder.stem(for: folder) != folder else { return metadata }
         metadata.folder = folder

@@ -48,15 +48,15 @@ package final class LogDirectory: Sendable {
     }
 
     private init(
-        path: String, fileSystem: any FileSystem, lock: any FileLock, mark: CleanShutdownMark?,
+        path: String, fileSystem: any FileSystem, lock: any FileLock, marker: CleanShutdownMarker?,
         synced: Synced, logs: LogTable
     ) {
         self.path = path
         self.fileSystem = fileSystem
         self.lock = lock
         self.synced = synced
-        wasCleanShutdown = mark != nil
-        lastBrokerEpoch = mark?.brokerEpoch
+        wasCleanShutdown = marker != nil
+        lastBrokerEpoch = marker?.brokerEpoch
         state = Mutex(State(logs: logs))
     }
 
@@ -71,10 +71,10 @@ package final class LogDirectory: Sendable {
         let lock = try io { () throws(FileError) in try fileSystem.lock("\(path)/\(lockFile)") }
         guard let lock else { throw .inUse(directory: path) }
         return try io { () throws(FileError) in
-            let (mark, closed) = try takeMark(in: path, fileSystem)
+            let (marker, closed) = try takeMarker(in: path, fileSystem)
             var synced = Synced.everywhere
             // After a crash the page cache may be ahead of the disk, in any folder.
-            if mark?.unsettled.isEmpty != true {
+            if marker?.unrecovered.isEmpty != true {
                 if try !fileSystem.syncFileSystem(path) {
                     synced = .nowhere
                 } else if let volume = try fileSystem.volume(of: path) {
@@ -83,21 +83,21 @@ package final class LogDirectory: Sendable {
             }
             var logs = try LogTable(reading: path, fileSystem)
             for folder in try logFolders(in: path, fileSystem) {
-                let isInOrder = mark.map { !$0.unsettled.contains(folder) } ?? false
-                logs.setPhase(isInOrder ? .inherited(closed[folder]) : .abandoned, of: folder)
+                let isClean = marker.map { !$0.unrecovered.contains(folder) } ?? false
+                logs.setPhase(isClean ? .inherited(closed[folder]) : .abandoned, of: folder)
                 logs.setHasProducers(
-                    mark?.withProducers?.contains(folder) ?? true, of: folder)
+                    marker?.withProducers?.contains(folder) ?? true, of: folder)
             }
             return LogDirectory(
-                path: path, fileSystem: fileSystem, lock: lock, mark: mark, synced: synced,
+                path: path, fileSystem: fileSystem, lock: lock, marker: marker, synced: synced,
                 logs: logs)
         }
     }
 
     /// Reads and removes the clean-shutdown marker and the list of closed logs.
-    private static func takeMark(
+    private static func takeMarker(
         in path: String, _ fileSystem: any FileSystem
-    ) throws(FileError) -> (mark: CleanShutdownMark?, closed: [String: ClosedLog]) {
+    ) throws(FileError) -> (mark: CleanShutdownMarker?, closed: [String: ClosedLog]) {
         let bytes = try fileSystem.readFile("\(path)/\(cleanShutdownFile)")
         // S5: the marker is removed first, so that a crash from now on is unclean. The list is ignored without it.
         try fileSystem.remove("\(path)/\(cleanShutdownFile)")
@@ -110,11 +110,11 @@ package final class LogDirectory: Sendable {
             "\(path)/\(ClosedLog.fileName)", limit: ClosedLog.maxBytes)
         try fileSystem.remove("\(path)/\(ClosedLog.fileName)")
         try fileSystem.syncDirectory(path)
-        guard let mark = bytes.flatMap({ CleanShutdownMark(decoding: $0) }) else {
+        guard let marker = bytes.flatMap({ CleanShutdownMarker(decoding: $0) }) else {
             return (nil, [:])
         }
-        guard let list, let checksum = mark.listChecksum else { return (mark, [:]) }
-        return (mark, ClosedLog.decode(list, checksum: checksum))
+        guard let list, let checksum = marker.listChecksum else { return (marker, [:]) }
+        return (marker, ClosedLog.decode(list, checksum: checksum))
     }
 
     /// Returns the sorted log folders, including the metadata log.
@@ -151,12 +151,12 @@ package final class LogDirectory: Sendable {
             }
         } catch {
             // Outside the lock, because failure observers may call back.
-            throw health.noting(error)
+            throw health.escalate(error)
         }
     }
 
     /// Like `update`, but on a full disk leaves the write to the next update.
-    func updateIfThereIsRoom(_ change: (inout LogTable) -> Void) throws(LogError) {
+    func updateToleratingFullDisk(_ change: (inout LogTable) -> Void) throws(LogError) {
         do throws(LogError) {
             try update(change)
         } catch {
@@ -165,14 +165,14 @@ package final class LogDirectory: Sendable {
     }
 
     /// Writes the partition metadata checkpoint if it has changed.
-    func writeRegister() throws(LogError) {
+    func writeMetadataCheckpoint() throws(LogError) {
         do throws(FileError) {
             try state.withLock { state throws(FileError) in
                 guard !state.isClosed else { return }
-                try state.logs.writeRegister(in: path, fileSystem)
+                try state.logs.writeMetadataCheckpoint(in: path, fileSystem)
             }
         } catch {
-            if !error.isOutOfSpace { throw health.noting(.io(error)) }
+            if !error.isOutOfSpace { throw health.escalate(.io(error)) }
         }
     }
 
@@ -201,7 +201,7 @@ package final class LogDirectory: Sendable {
     @discardableResult
     package func close(clean: Bool, brokerEpoch: BrokerEpoch = .none) throws(LogError) -> Bool {
         defer { lock.unlock() }
-        if clean, health.failure == nil { try writeRegister() }
+        if clean, health.failure == nil { try writeMetadataCheckpoint() }
         return try state.withLock { state throws(LogError) in
             guard !state.isClosed else { return false }
             state.isClosed = true
@@ -216,12 +216,12 @@ package final class LogDirectory: Sendable {
                 guard !error.isFailedSync else { throw .io(error) }
                 isListed = false
             }
-            let mark = CleanShutdownMark(
+            let marker = CleanShutdownMarker(
                 brokerEpoch: brokerEpoch == .none ? lastBrokerEpoch ?? .none : brokerEpoch,
-                unsettled: Set(entries.filter { $0.value.phase.needsCheck }.keys),
+                unrecovered: Set(entries.filter { $0.value.phase.needsCheck }.keys),
                 withProducers: Set(entries.filter { $0.value.hasProducers }.keys),
                 listChecksum: isListed ? checksum : nil)
-            guard let bytes = mark.encoded else { return false }
+            guard let bytes = marker.encoded else { return false }
             try io { () throws(FileError) in
                 try fileSystem.replaceFile(Self.cleanShutdownFile, in: path, with: bytes)
             }

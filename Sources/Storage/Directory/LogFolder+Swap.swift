@@ -151,7 +151,8 @@ extension LogFolder {
         guard let size = try fileSystem.size(of: path) else { return false }
         let file = try fileSystem.open(path, .readWrite)
         var scanner = BatchScanner(
-            file, from: BatchPlace(position: 0, known: .baseOffset(segment.baseOffset)), to: size,
+            file, from: BatchLocation(position: 0, known: .baseOffset(segment.baseOffset)),
+            to: size,
             checksCRC: false, window: 64 << 10)
         var last: RecordBatchHeader?
         while case .batch(let header, _) = try scanner.next() { last = header }

@@ -131,7 +131,7 @@ final class LogFolder: Sendable {
     }
 
     /// Records that the whole folder is durable, including an installed epoch file.
-    func noteSynced() {
+    func markSynced() {
         state.withLock { state in
             state.isDurable = true
             guard let installed = state.installed else { return }

@@ -5,7 +5,7 @@ struct LogTable {
     struct Entry: Equatable {
         var phase = LogPhase.absent
         /// The current or pending contents of the checkpoint files.
-        fileprivate(set) var noted = NotedOffsets()
+        fileprivate(set) var checkpointed = CheckpointedOffsets()
         /// A copy of `partition.metadata`, in case that file is corrupt.
         fileprivate(set) var metadata: PartitionMetadata?
         /// Whether the log may have had producer state when it was closed.
@@ -16,26 +16,26 @@ struct LogTable {
     /// The checkpoint files that may differ from the entries.
     private(set) var outdated: Set<CheckpointFile> = []
     /// Whether the partition metadata checkpoint may differ from the entries.
-    private(set) var isRegisterOutdated = false
+    private(set) var isMetadataOutdated = false
 
     /// An unknown folder has an empty entry.
     subscript(_ folder: String) -> Entry { entries[folder] ?? Entry() }
 
     var foldersWithOffsets: Set<String> {
-        Set(entries.filter { $0.value.noted != NotedOffsets() }.keys)
+        Set(entries.filter { $0.value.checkpointed != CheckpointedOffsets() }.keys)
     }
 
     // MARK: Checkpoints
 
     mutating func set(_ file: CheckpointFile, of folder: String, to offset: Offset?) {
-        guard self[folder].noted[file] != offset else { return }
-        entries[folder, default: Entry()].noted[file] = offset
+        guard self[folder].checkpointed[file] != offset else { return }
+        entries[folder, default: Entry()].checkpointed[file] = offset
         outdated.insert(file)
     }
 
     /// Lowers a checkpointed offset to at most `offset`.
     mutating func lower(_ file: CheckpointFile, of folder: String, to offset: Offset) {
-        if let noted = self[folder].noted[file], noted > offset {
+        if let checkpointed = self[folder].checkpointed[file], checkpointed > offset {
             set(file, of: folder, to: offset)
         }
     }
@@ -46,7 +46,7 @@ struct LogTable {
         metadata?.folder = nil
         guard self[folder].metadata != metadata else { return }
         entries[folder, default: Entry()].metadata = metadata
-        isRegisterOutdated = true
+        isMetadataOutdated = true
     }
 
     mutating func removeOffsets(of folder: String) {
@@ -56,8 +56,8 @@ struct LogTable {
     /// Moves a folder's offsets to another name, keeping any that the new name already has.
     mutating func moveOffsets(of folder: String, to newName: String) {
         for file in CheckpointFile.allCases {
-            guard let offset = self[folder].noted[file] else { continue }
-            if self[newName].noted[file] == nil { set(file, of: newName, to: offset) }
+            guard let offset = self[folder].checkpointed[file] else { continue }
+            if self[newName].checkpointed[file] == nil { set(file, of: newName, to: offset) }
             set(file, of: folder, to: nil)
         }
     }
@@ -101,10 +101,10 @@ struct LogTable {
     init(reading directory: String, _ fileSystem: any FileSystem) throws(FileError) {
         for file in CheckpointFile.allCases {
             for (folder, offset) in try file.read(in: directory, fileSystem) {
-                entries[folder, default: Entry()].noted[file] = offset
+                entries[folder, default: Entry()].checkpointed[file] = offset
             }
         }
-        for (folder, metadata) in try PartitionRegister.read(in: directory, fileSystem) {
+        for (folder, metadata) in try PartitionMetadataCheckpoint.read(in: directory, fileSystem) {
             entries[folder, default: Entry()].metadata = metadata
         }
     }
@@ -114,18 +114,19 @@ struct LogTable {
         in directory: String, _ fileSystem: any FileSystem
     ) throws(FileError) {
         for file in outdated.sorted() {
-            try file.write(entries.compactMapValues { $0.noted[file] }, in: directory, fileSystem)
+            try file.write(
+                entries.compactMapValues { $0.checkpointed[file] }, in: directory, fileSystem)
             outdated.remove(file)
         }
     }
 
     /// Writes the partition metadata checkpoint if it is outdated.
-    mutating func writeRegister(
+    mutating func writeMetadataCheckpoint(
         in directory: String, _ fileSystem: any FileSystem
     ) throws(FileError) {
-        guard isRegisterOutdated else { return }
-        try PartitionRegister.write(
+        guard isMetadataOutdated else { return }
+        try PartitionMetadataCheckpoint.write(
             entries.compactMapValues(\.metadata), in: directory, fileSystem)
-        isRegisterOutdated = false
+        isMetadataOutdated = false
     }
 }

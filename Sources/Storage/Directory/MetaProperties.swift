@@ -74,7 +74,7 @@ package struct MetaProperties: Hashable, Sendable {
         do throws(MetaPropertiesError) {
             return try read(file: directory + "/" + fileName)
         } catch {
-            guard case .damaged = error,
+            guard case .corrupt = error,
                 let copy = try? read(file: directory + "/" + copyName)
             else { throw error }
             return copy
@@ -111,30 +111,30 @@ package struct MetaProperties: Hashable, Sendable {
         _ bytes: [UInt8], path: String
     ) throws(MetaPropertiesError) -> MetaProperties {
         guard let (content, _) = checksum.content(of: bytes) else {
-            throw .damaged(
+            throw .corrupt(
                 path: path, reason: "wrong checksum; remove that line to accept the file as it is")
         }
         let text = String(decoding: content, as: UTF8.self)
         var values: [Substring: Substring] = [:]
         for line in text.split(whereSeparator: \.isNewline) where line.first != "#" {
             let parts = line.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-            guard parts.count == 2 else { throw .damaged(path: path, reason: String(line)) }
+            guard parts.count == 2 else { throw .corrupt(path: path, reason: String(line)) }
             values[parts[0]] = parts[1]
         }
         guard let version = values["version"] else {
-            throw .damaged(path: path, reason: "no version")
+            throw .corrupt(path: path, reason: "no version")
         }
         guard version == "1" else {
             throw .otherVersion(path: path, version: String(version))
         }
         guard let cluster = values["cluster.id"].map(String.init), isValidClusterID(cluster) else {
-            throw .damaged(path: path, reason: "no valid cluster.id")
+            throw .corrupt(path: path, reason: "no valid cluster.id")
         }
         guard let node = values["node.id"].flatMap({ Int32($0) }), node >= 0 else {
-            throw .damaged(path: path, reason: "no valid node.id")
+            throw .corrupt(path: path, reason: "no valid node.id")
         }
         guard let directory = values["directory.id"].flatMap({ DirectoryID(String($0)) }) else {
-            throw .damaged(path: path, reason: "no valid directory.id")
+            throw .corrupt(path: path, reason: "no valid directory.id")
         }
         return MetaProperties(
             clusterID: cluster, nodeID: NodeID(node), directoryID: directory)
@@ -218,7 +218,7 @@ package enum MetaPropertiesError: Error, Hashable, Sendable {
     case otherNode(directory: String, found: NodeID, expected: NodeID)
     case otherVersion(path: String, version: String)
     /// The file is corrupt or malformed.
-    case damaged(path: String, reason: String)
+    case corrupt(path: String, reason: String)
     /// A system call failed; `code` is its `errno`.
     case failed(path: String, doing: String, code: Int32)
 }
@@ -243,7 +243,7 @@ extension MetaPropertiesError: CustomStringConvertible {
         case .otherVersion(let path, let version):
             "\(path) has version \(version.prefix(20)), but only version 1 is supported; "
                 + "use the release that wrote it"
-        case .damaged(let path, let reason):
+        case .corrupt(let path, let reason):
             "\(path) is corrupt (\(reason.prefix(60))); run `millrace storage restore` with this node's "
                 + "configuration to recreate it"
         case .failed(let path, let doing, let code):

@@ -54,22 +54,22 @@ struct PartitionMetadata: Equatable {
     ///
     /// - Parameter file: `nil` if it is missing or unreadable.
     static func choose(
-        file: [UInt8]?, noted: PartitionMetadata?
+        file: [UInt8]?, checkpointed: PartitionMetadata?
     ) -> (metadata: PartitionMetadata, isFromFile: Bool)? {
-        guard let (metadata, isProven) = file.flatMap({ read($0) }) else {
-            return noted.map { ($0, false) }
+        guard let (metadata, isVerified) = file.flatMap({ read($0) }) else {
+            return checkpointed.map { ($0, false) }
         }
         // A file without a checksum is from an earlier release and may be corrupt. If that release had recreated the
         // log, the file would have a later broker epoch than the checkpoint.
-        guard let noted, !isProven, metadata.topicID != noted.topicID,
-            metadata.brokerEpoch <= noted.brokerEpoch
+        guard let checkpointed, !isVerified, metadata.topicID != checkpointed.topicID,
+            metadata.brokerEpoch <= checkpointed.brokerEpoch
         else { return (metadata, true) }
-        return (noted, false)
+        return (checkpointed, false)
     }
 }
 
 /// A log directory's copy of all `partition.metadata` files, in case one is corrupt.
-enum PartitionRegister {
+enum PartitionMetadataCheckpoint {
     static let fileName = "partition-metadata-checkpoint"
 
     /// Returns the entries by folder, or none if the file is corrupt; it is refilled as logs are opened.

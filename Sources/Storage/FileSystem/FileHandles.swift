@@ -74,7 +74,7 @@ package final class FileHandles: Sendable {
     }
 
     /// Closes files so that a call that ran out of descriptors can be retried.
-    fileprivate func makeRoom() {
+    fileprivate func evictFiles() {
         state.withLock { state in
             let count = state.entries.count
             for _ in 0..<(count * 2) where state.entries.count + 64 > count { closeOne(&state) }
@@ -92,13 +92,13 @@ package final class FileHandles: Sendable {
     private func syncSome() {
         // Close a few extra files, so that the next open does not start another thread.
         let target = limit - limit / 8
-        var mayGoOn = true
+        var madeProgress = true
         while true {
             let files = state.withLock { state -> [LimitedFile]? in
                 state.entries.removeAll { !($0.file?.isOpen ?? false) }
                 state.hand = 0
                 // Recheck, because files opened meanwhile did not start a thread of their own.
-                guard mayGoOn, state.entries.count > limit else {
+                guard madeProgress, state.entries.count > limit else {
                     state.isSyncing = false
                     return nil
                 }
@@ -106,10 +106,10 @@ package final class FileHandles: Sendable {
                 return state.entries.prefix(state.entries.count - target).compactMap(\.file)
             }
             guard let files else { return }
-            mayGoOn = false
+            madeProgress = false
             for file in files {
-                file.syncForRoom()
-                if file.closeIfDurable() { mayGoOn = true }
+                file.syncForEviction()
+                if file.closeIfDurable() { madeProgress = true }
             }
         }
     }
@@ -127,13 +127,15 @@ package struct LimitedFileSystem: FileSystem {
 
     package func open(_ path: String, _ mode: FileMode) throws(FileError) -> any File {
         guard path.hasSuffix(".log") else {
-            return try withRoom { () throws(FileError) in try base.open(path, mode) }
+            return try withDescriptorRetry { () throws(FileError) in try base.open(path, mode) }
         }
         return try LimitedFile(path, mode, of: self)
     }
 
     /// Runs `body`, closing other files and retrying while the process is out of descriptors.
-    fileprivate func withRoom<T>(_ body: () throws(FileError) -> T) throws(FileError) -> T {
+    fileprivate func withDescriptorRetry<T>(_ body: () throws(FileError) -> T) throws(FileError)
+        -> T
+    {
         var tries = 0
         while true {
             do throws(FileError) {
@@ -141,7 +143,7 @@ package struct LimitedFileSystem: FileSystem {
             } catch {
                 tries += 1
                 guard error.isOutOfDescriptors, tries < 50 else { throw error }
-                handles.makeRoom()
+                handles.evictFiles()
                 // Other parts of the process hold the descriptors, and may release some.
                 if tries > 2 { usleep(10_000) }
             }
@@ -153,7 +155,7 @@ package struct LimitedFileSystem: FileSystem {
         try base.modificationTime(of: path)
     }
     package func contents(of directory: String) throws(FileError) -> [String] {
-        try withRoom { () throws(FileError) in try base.contents(of: directory) }
+        try withDescriptorRetry { () throws(FileError) in try base.contents(of: directory) }
     }
     package func isDirectory(_ path: String) throws(FileError) -> Bool {
         try base.isDirectory(path)
@@ -170,13 +172,13 @@ package struct LimitedFileSystem: FileSystem {
         try base.removeDirectory(path)
     }
     package func syncDirectory(_ path: String) throws(FileError) {
-        try withRoom { () throws(FileError) in try base.syncDirectory(path) }
+        try withDescriptorRetry { () throws(FileError) in try base.syncDirectory(path) }
     }
     package func space(at path: String) throws(FileError) -> FileSystemSpace? {
         try base.space(at: path)
     }
     package func syncFileSystem(_ path: String) throws(FileError) -> Bool {
-        try withRoom { () throws(FileError) in try base.syncFileSystem(path) }
+        try withDescriptorRetry { () throws(FileError) in try base.syncFileSystem(path) }
     }
     package func volume(of directory: String) throws(FileError) -> (any Volume)? {
         try base.volume(of: directory)
@@ -209,7 +211,9 @@ private final class LimitedFile: File {
     private let isInUse = Atomic<Bool>(true)
 
     init(_ path: String, _ mode: FileMode, of system: LimitedFileSystem) throws(FileError) {
-        let file = try system.withRoom { () throws(FileError) in try system.base.open(path, mode) }
+        let file = try system.withDescriptorRetry { () throws(FileError) in
+            try system.base.open(path, mode)
+        }
         self.path = path
         self.system = system
         identity = file.identity
@@ -235,7 +239,7 @@ private final class LimitedFile: File {
         } ?? false
     }
 
-    func syncForRoom() {
+    func syncForEviction() {
         do throws(FileError) {
             try sync(ifOpen: true) { file throws(FileError) in try file.syncData() }
         } catch {
@@ -249,7 +253,7 @@ private final class LimitedFile: File {
         let opened = try state.withLock { state throws(FileError) in
             if let failure = state.failure { throw failure }
             if let file = state.file { return (file, state.changes) }
-            let file = try system.withRoom { () throws(FileError) in
+            let file = try system.withDescriptorRetry { () throws(FileError) in
                 try system.base.open(path, .readWrite)
             }
             // The path now names another file.
@@ -264,7 +268,7 @@ private final class LimitedFile: File {
         return opened
     }
 
-    private func noteDurable(_ changes: UInt64) {
+    private func markDurable(_ changes: UInt64) {
         state.withLock { state in
             state.durable = max(state.durable, changes)
             state.wasSynced = true
@@ -344,7 +348,7 @@ private final class LimitedFile: File {
         if open == nil, isKnown || ifOpen { return }
         let file = if let open { open } else { try self.open().file }
         try body(file)
-        noteDurable(changes)
+        markDurable(changes)
     }
 
     func dropCache() {

@@ -50,7 +50,7 @@ package struct FileSystemSpace: Hashable, Sendable {
     }
 
     /// Whether less than 5 % is free.
-    package var isScarce: Bool { free < total / 20 }
+    package var isLow: Bool { free < total / 20 }
 }
 
 extension FileSystem {
@@ -164,16 +164,16 @@ package struct FileError: Error, Hashable, Sendable {
     }
 
     /// Whether the file was removed or replaced.
-    var isOfLostFile: Bool { code == ENOENT || code == ESTALE }
+    var isFileGone: Bool { code == ENOENT || code == ESTALE }
     /// Whether a modification failed for a reason other than a missing file.
     package var isFailedWrite: Bool {
         if code == EROFS { return true }
-        return !isOfLostFile
+        return !isFileGone
             && isOne(of: .write, .truncate, .rename, .remove, .createDirectory)
     }
     /// Whether an existing file could not be read, which implies no corruption and may be transient.
     var isUnreadable: Bool {
-        isOne(of: .read, .open, .stat, .list) && isOfOneDisk && !isOfLostFile
+        isOne(of: .read, .open, .stat, .list) && isDiskFault && !isFileGone
             && ![ENOTDIR, EISDIR, ELOOP, EROFS].contains(code)
     }
     /// Whether the process or system is out of file descriptors, which is transient.

@@ -9,14 +9,14 @@ package struct SpaceReserve: Sendable {
         /// The size of the file: 1/64 of the disk, at most 16 MiB.
         package let reserve: Int
         /// The disk is full with less free space than this, besides the reserve.
-        package let least: Int
+        package let minFree: Int
         /// The free space, without a reserve, at which the disk is no longer full; the margin prevents flapping.
-        package let enough: Int
+        package let resumeFree: Int
 
         package init(total: Int) {
             reserve = min(16 << 20, total / 64)
-            least = reserve / 2
-            enough = reserve + min(64 << 20, total / 32)
+            minFree = reserve / 2
+            resumeFree = reserve + min(64 << 20, total / 32)
         }
     }
 
@@ -35,7 +35,7 @@ package struct SpaceReserve: Sendable {
     ///
     /// - Parameter wasFull: whether the previous check returned false.
     /// - Throws: if the free space cannot be determined.
-    package func hasRoom(wasFull: Bool) throws(FileError) -> Bool {
+    package func hasFreeSpace(wasFull: Bool) throws(FileError) -> Bool {
         if wasFull { try fileSystem.remove(path) }
         guard let space = try fileSystem.space(at: directory) else {
             if !wasFull { return true }
@@ -46,13 +46,13 @@ package struct SpaceReserve: Sendable {
             if size > limits.reserve {
                 // It was created on a larger disk, and releasing it would make this one look healthy.
                 try fileSystem.remove(path)
-                return try hasRoom(wasFull: false)
+                return try hasFreeSpace(wasFull: false)
             }
-            if space.free >= limits.least { return true }
+            if space.free >= limits.minFree { return true }
             try fileSystem.remove(path)
             return false
         }
-        let needed = wasFull ? limits.enough : limits.reserve + limits.least
+        let needed = wasFull ? limits.resumeFree : limits.reserve + limits.minFree
         guard space.free >= needed else { return false }
         return try make(limits.reserve)
     }

@@ -40,7 +40,7 @@ package final class StorageHealth: Sendable {
     }
 
     /// Takes the directory offline if `error` is a failed sync, and returns the error to throw.
-    func noting(_ error: LogError) -> LogError {
+    func escalate(_ error: LogError) -> LogError {
         guard case .io(let cause) = error, cause.isFailedSync else { return error }
         fail("\(cause)")
         return failure ?? error
@@ -51,7 +51,7 @@ package final class StorageHealth: Sendable {
         do throws(FileError) {
             return try body()
         } catch {
-            throw noting(.io(error))
+            throw escalate(.io(error))
         }
     }
 

@@ -3,7 +3,7 @@ import NIOCore
 import Records
 
 /// The position of a batch in a segment file, and the offset that the batch is expected to have.
-struct BatchPlace: Sendable, Equatable {
+struct BatchLocation: Sendable, Equatable {
     enum Known: Sendable, Equatable {
         case baseOffset(Offset)
         case lastOffset(Offset)
@@ -18,18 +18,18 @@ struct BatchPlace: Sendable, Equatable {
 /// A batch's checksum covers neither its base offset nor its leader epoch, which the leader assigns. Readers therefore
 /// check that offsets are contiguous and that the epoch matches the epoch cache.
 struct BatchSequence: Sendable {
-    private var next: BatchPlace.Known
+    private var next: BatchLocation.Known
     /// `nil` if epochs are not validated.
     private let epochs: EpochCache?
 
     /// - Parameter epochs: the epochs of all records from its first entry on.
-    init(at place: BatchPlace, epochs: EpochCache? = nil) {
-        next = place.known
+    init(at location: BatchLocation, epochs: EpochCache? = nil) {
+        next = location.known
         self.epochs = epochs
     }
 
     /// Accepts `header` as the next batch, or throws if its offsets or epoch are wrong.
-    mutating func take(_ header: RecordBatchHeader) throws(RecordError) {
+    mutating func accept(_ header: RecordBatchHeader) throws(RecordError) {
         switch next {
         case .baseOffset(let offset):
             guard header.baseOffset == offset else {

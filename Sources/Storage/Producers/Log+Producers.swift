@@ -86,7 +86,7 @@ extension Log {
     package func abortedTransactions(
         from offset: Offset, below end: Offset
     ) throws(LogError) -> [AbortedTransaction] {
-        if refusal == .closed { throw .closed }
+        if unavailableReason == .closed { throw .closed }
         do throws(LogError) {
             return try producers.transactions.aborted(from: offset, below: end)
         } catch {
@@ -102,7 +102,7 @@ extension Log {
             segments: segments, logEnd: logEndOffset, compactedTo: compactedTo)
         var indexes: TransactionIndexes? = TransactionIndexes(
             directory: directory, fileSystem: fileSystem)
-        try rebuild.run(&producers.snapshots, indexes: &indexes, quietFrom: .max)
+        try rebuild.run(&producers.snapshots, indexes: &indexes, noProducersFrom: .max)
         if producers.states.end > logEndOffset { producers.states = rebuild.states }
         guard var indexes else { return }
         indexes.alignFiles(found: producers.transactions.summaries.map(\.segment))
@@ -116,7 +116,7 @@ extension Log {
     /// Expires idle producers; see `ProducerStates.expire`.
     @discardableResult
     package func expireProducers(before cutoff: Int64, belowOffset limit: Offset) -> Int {
-        guard refusal == nil else { return 0 }
+        guard unavailableReason == nil else { return 0 }
         return producers.states.expire(before: cutoff, belowOffset: limit)
     }
 
@@ -125,7 +125,7 @@ extension Log {
     /// Applies appended batches to producer state.
     ///
     /// - Parameter firstNew: the index of the first segment that was rolled for them.
-    func noteProducers(
+    func updateProducers(
         _ batches: ByteBuffer, _ headers: [RecordBatchHeader], firstNew: Int
     ) {
         guard config.tracksProducers else { return }
@@ -184,7 +184,7 @@ extension Log {
         var rebuild = ProducerRebuild(
             segments: segments, logEnd: logEndOffset, compactedTo: compactedTo)
         var none: TransactionIndexes?
-        try rebuild.run(&producers.snapshots, indexes: &none, quietFrom: .max)
+        try rebuild.run(&producers.snapshots, indexes: &none, noProducersFrom: .max)
         producers.states = rebuild.states
     }
 

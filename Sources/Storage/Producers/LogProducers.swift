@@ -15,7 +15,7 @@ struct LogProducers {
     var isEmpty: Bool { states.isEmpty && transactions.isEmpty }
 
     /// Durably removes the snapshots above `end`.
-    mutating func prepareCut(to end: Offset) throws(FileError) {
+    mutating func prepareTruncation(to end: Offset) throws(FileError) {
         try snapshots.removeAll(above: end)
     }
 }
@@ -36,7 +36,7 @@ extension LogRecovery {
         var rebuild = ProducerRebuild(
             segments: segments, logEnd: logEndOffset, compactedTo: checkpoint.compactedTo)
         var indexes: TransactionIndexes? = found.transactions
-        try rebuild.run(&found.snapshots, indexes: &indexes, quietFrom: quietFrom)
+        try rebuild.run(&found.snapshots, indexes: &indexes, noProducersFrom: noProducersFrom)
         found.states = rebuild.states
         found.states.forgetEndedTransactions(highWatermark: checkpoint.highWatermark)
         report.producersReplayedFrom = rebuild.replayedFrom

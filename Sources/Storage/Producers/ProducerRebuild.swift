@@ -28,11 +28,12 @@ struct ProducerRebuild {
     ///   - indexes: the transaction indexes to rebuild along with `states`, or `nil` to skip them.
     ///   - noProducersFrom: no batch from this offset on has a producer id.
     mutating func run(
-        _ snapshots: inout ProducerSnapshots, indexes: inout TransactionIndexes?, quietFrom: Offset
+        _ snapshots: inout ProducerSnapshots, indexes: inout TransactionIndexes?,
+        noProducersFrom: Offset
     ) throws(LogError) {
         var from = logBase
         while let offset = snapshots.offsets.last {
-            if offset <= logEnd, let snapshot = snapshots.read(offset), try isTrue(snapshot),
+            if offset <= logEnd, let snapshot = snapshots.read(offset), try matchesLog(snapshot),
                 try adopt(snapshot, &indexes)
             {
                 states = snapshot.states
@@ -42,7 +43,7 @@ struct ProducerRebuild {
             try io { () throws(FileError) in try snapshots.remove(offset) }
         }
         if snapshots.offsets.isEmpty { _ = try indexes?.adopt([]) }
-        guard from < min(logEnd, quietFrom) else { return }
+        guard from < min(logEnd, noProducersFrom) else { return }
         replayedFrom = from
         try replay(from: from, &indexes)
     }
@@ -56,7 +57,7 @@ struct ProducerRebuild {
     }
 
     /// Whether the snapshot matches this log's contents.
-    private func isTrue(_ snapshot: ProducerSnapshot) throws(LogError) -> Bool {
+    private func matchesLog(_ snapshot: ProducerSnapshot) throws(LogError) -> Bool {
         guard let offset = snapshot.offset, offset >= logBase else { return false }
         guard offset > logBase else { return true }
         guard let header = try lastBatch(before: offset), let last = snapshot.lastBatch else {
@@ -70,7 +71,7 @@ struct ProducerRebuild {
     func lastBatch(before offset: Offset) throws(LogError) -> RecordBatchHeader? {
         guard let segment = segments.last(where: { $0.baseOffset < offset }) else { return nil }
         do throws(LogError) {
-            let start = try segment.loadIndex().place(for: offset + -1)
+            let start = try segment.loadIndex().location(for: offset + -1)
             var scanner = try segment.scanner(from: start, checksCRC: false, window: 4_096)
             while case .batch(let header, _) = try io({ () throws(FileError) in
                 try scanner.next()
@@ -104,9 +105,10 @@ struct ProducerRebuild {
     private mutating func replay(
         _ segment: Segment, from start: Offset, _ indexes: inout TransactionIndexes?
     ) throws(LogError) {
-        let place =
-            start > segment.baseOffset ? try segment.loadIndex().place(for: start) : segment.start
-        var scanner = try segment.scanner(from: place, checksCRC: false)
+        let location =
+            start > segment.baseOffset
+            ? try segment.loadIndex().location(for: start) : segment.start
+        var scanner = try segment.scanner(from: location, checksCRC: false)
         while case .batch(let header, let position) = try io({ () throws(FileError) in
             try scanner.next()
         }) {

@@ -1,5 +1,4 @@
 import Essentials
-import Records
 
 /// A log's producer snapshot files, which can be rebuilt from the batches.
 struct ProducerSnapshots {

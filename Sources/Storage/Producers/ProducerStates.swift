@@ -49,7 +49,7 @@ package struct ProducerStates: Sendable {
 
     /// The number of producers above which some are evicted.
     package static let maxProducers = 100_000
-    private var roomFor = maxProducers
+    private var evictionThreshold = maxProducers
 
     package init() {}
 
@@ -67,7 +67,7 @@ package struct ProducerStates: Sendable {
         let id = header.producerID
         guard id >= 0 else { return nil }
         end = header.nextOffset
-        defer { if producers.count > roomFor { makeRoom() } }
+        defer { if producers.count > evictionThreshold { evictProducers() } }
         guard !header.isControl else { return end(of: id, header, marker) }
         var contradicts = false
         var opens = false
@@ -164,13 +164,13 @@ package struct ProducerStates: Sendable {
     }
 
     /// Evicts an eighth of the limit: the producers without an open transaction whose last batches are oldest.
-    private mutating func makeRoom() {
+    private mutating func evictProducers() {
         let idle = producers.filter { $0.value.transactionStart == nil }
             .map { (id: $0.key, last: $0.value.batches.last?.lastOffset ?? -1) }
             .sorted { $0.last < $1.last }
         for (id, _) in idle.prefix(Self.maxProducers / 8) { producers[id] = nil }
         // If too few could be evicted, avoid retrying with every batch.
-        roomFor = max(Self.maxProducers, producers.count + Self.maxProducers / 8)
+        evictionThreshold = max(Self.maxProducers, producers.count + Self.maxProducers / 8)
     }
 
     package mutating func removeAll() {

@@ -1,12 +1,11 @@
 import Essentials
-import Records
 
 /// A log's aborted transactions, indexed by the segment that was active when their markers were appended.
 ///
 /// Each index file is verified by its summary, and recently used ones are cached. A file survives when compaction
 /// merges its segment, and is removed once the first segment starts above it.
 struct TransactionIndexes {
-    private struct Piece {
+    private struct IndexState {
         var summary: TransactionIndexSummary
         /// `nil` if not loaded.
         var index: TransactionIndex?
@@ -20,15 +19,15 @@ struct TransactionIndexes {
     private let directory: String
     private let fileSystem: any FileSystem
     /// In segment order; none is empty.
-    private var pieces: [Piece] = []
+    private var indexes: [IndexState] = []
 
     init(directory: String, fileSystem: any FileSystem) {
         self.directory = directory
         self.fileSystem = fileSystem
     }
 
-    var isEmpty: Bool { pieces.isEmpty }
-    var summaries: [TransactionIndexSummary] { pieces.map(\.summary) }
+    var isEmpty: Bool { indexes.isEmpty }
+    var summaries: [TransactionIndexSummary] { indexes.map(\.summary) }
 
     private func path(_ segment: Offset) -> String {
         "\(directory)/\(SegmentName(segment).transactionIndex)"
@@ -40,11 +39,11 @@ struct TransactionIndexes {
     mutating func aborted(
         from offset: Offset, below end: Offset
     ) throws(LogError) -> [AbortedTransaction] {
-        guard !pieces.isEmpty, offset < end else { return [] }
+        guard !indexes.isEmpty, offset < end else { return [] }
         var found: [AbortedTransaction] = []
         // Transactions in earlier files ended below the next file's segment.
-        let start = max(0, pieces.partitioningIndex { $0.summary.segment > offset } - 1)
-        for number in start..<pieces.count {
+        let start = max(0, indexes.partitioningIndex { $0.summary.segment > offset } - 1)
+        for number in start..<indexes.count {
             let entries = try load(number).entries
             for entry in entries[entries.partitioningIndex { $0.lastOffset >= offset }...] {
                 if entry.firstOffset < end { found.append(entry) }
@@ -56,18 +55,18 @@ struct TransactionIndexes {
     }
 
     private mutating func load(_ number: Int) throws(LogError) -> TransactionIndex {
-        if let index = pieces[number].index { return index }
-        let summary = pieces[number].summary
+        if let index = indexes[number].index { return index }
+        let summary = indexes[number].summary
         guard let index = try read(summary) else {
             throw .unexpectedFile(
                 path(summary.segment),
                 reason: "it does not match its checksum")
         }
-        pieces[number].index = index
-        let loaded = pieces.indices.dropLast().filter {
-            pieces[$0].index != nil && pieces[$0].isWritten && $0 != number
+        indexes[number].index = index
+        let loaded = indexes.indices.dropLast().filter {
+            indexes[$0].index != nil && indexes[$0].isWritten && $0 != number
         }
-        if loaded.count >= Self.maxLoaded { pieces[loaded[0]].index = nil }
+        if loaded.count >= Self.maxLoaded { indexes[loaded[0]].index = nil }
         return index
     }
 
@@ -87,13 +86,13 @@ struct TransactionIndexes {
 
     /// Adopts the files that a snapshot lists; returns false if one is missing or does not match.
     mutating func adopt(_ summaries: [TransactionIndexSummary]) throws(LogError) -> Bool {
-        pieces = []
+        indexes = []
         for summary in summaries {
             guard let index = try read(summary) else {
-                pieces = []
+                indexes = []
                 return false
             }
-            pieces.append(Piece(summary: summary, index: index))
+            indexes.append(IndexState(summary: summary, index: index))
         }
         return true
     }
@@ -103,52 +102,54 @@ struct TransactionIndexes {
     /// Adds a transaction whose marker was appended to the segment at `segment`.
     mutating func append(_ entry: AbortedTransaction, to segment: Offset) {
         // Compaction may have merged the last file's segment into an earlier one.
-        let segment = max(segment, pieces.last?.summary.segment ?? segment)
-        if pieces.last?.summary.segment != segment {
+        let segment = max(segment, indexes.last?.summary.segment ?? segment)
+        if indexes.last?.summary.segment != segment {
             // An existing file with this name is stale.
             try? fileSystem.remove(path(segment))
             // Only the last index stays in memory.
-            if let last = pieces.indices.last, pieces[last].isWritten { pieces[last].index = nil }
-            pieces.append(
-                Piece(
+            if let last = indexes.indices.last, indexes[last].isWritten {
+                indexes[last].index = nil
+            }
+            indexes.append(
+                IndexState(
                     summary: TransactionIndexSummary(segment: segment, count: 0, crc: 0),
                     index: TransactionIndex()))
         }
-        let last = pieces.count - 1
-        if pieces[last].index == nil { pieces[last].index = try? load(last) }
-        let position = pieces[last].summary.count * TransactionIndex.entrySize
-        pieces[last].index?.append(entry)
-        pieces[last].summary.add(entry)
-        guard pieces[last].isWritten else { return }
+        let last = indexes.count - 1
+        if indexes[last].index == nil { indexes[last].index = try? load(last) }
+        let position = indexes[last].summary.count * TransactionIndex.entrySize
+        indexes[last].index?.append(entry)
+        indexes[last].summary.add(entry)
+        guard indexes[last].isWritten else { return }
         do throws(FileError) {
             let file = try fileSystem.open(path(segment), position == 0 ? .create : .readWrite)
             try file.write(array: TransactionIndex.encode(entry), at: position)
         } catch {
             // The in-memory index is authoritative, and is rewritten when the log is closed.
-            pieces[last].isWritten = false
+            indexes[last].isWritten = false
         }
     }
 
     /// Retries the failed writes.
     mutating func writeOutstanding() {
-        for number in pieces.indices where !pieces[number].isWritten { write(number) }
+        for number in indexes.indices where !indexes[number].isWritten { write(number) }
     }
 
     private mutating func write(_ number: Int) {
-        guard let index = pieces[number].index else { return }
+        guard let index = indexes[number].index else { return }
         do throws(FileError) {
-            let file = try fileSystem.open(path(pieces[number].summary.segment), .create)
+            let file = try fileSystem.open(path(indexes[number].summary.segment), .create)
             try file.write(array: index.encoded, at: 0)
-            pieces[number].isWritten = true
+            indexes[number].isWritten = true
         } catch {
-            pieces[number].isWritten = false
+            indexes[number].isWritten = false
         }
     }
 
     /// Removes the transactions whose markers are at or above `end`.
     mutating func truncate(to end: Offset) throws(LogError) {
-        while let last = pieces.indices.last {
-            if pieces[last].summary.segment >= end {
+        while let last = indexes.indices.last {
+            if indexes[last].summary.segment >= end {
                 try remove(last)
                 continue
             }
@@ -158,9 +159,9 @@ struct TransactionIndexes {
                 try remove(last)
                 continue
             }
-            pieces[last].index = index
-            pieces[last].summary = TransactionIndexSummary(
-                index, of: pieces[last].summary.segment)
+            indexes[last].index = index
+            indexes[last].summary = TransactionIndexSummary(
+                index, of: indexes[last].summary.segment)
             write(last)
             return
         }
@@ -169,36 +170,36 @@ struct TransactionIndexes {
     /// Removes the transactions whose markers compaction has removed, since a consumer would wait for them forever.
     mutating func forget(markers: Set<Offset>) throws(LogError) {
         guard let first = markers.min(), let last = markers.max() else { return }
-        for number in pieces.indices.reversed() {
-            guard pieces[number].summary.segment <= last else { continue }
+        for number in indexes.indices.reversed() {
+            guard indexes[number].summary.segment <= last else { continue }
             var index = try load(number)
             if index.remove(markers: markers) {
                 if index.entries.isEmpty {
                     try remove(number)
                 } else {
-                    pieces[number].index = index
-                    pieces[number].summary = TransactionIndexSummary(
-                        index, of: pieces[number].summary.segment)
+                    indexes[number].index = index
+                    indexes[number].summary = TransactionIndexSummary(
+                        index, of: indexes[number].summary.segment)
                     write(number)
                 }
             }
             // Transactions in earlier files ended below this file's segment.
-            if pieces.indices.contains(number), pieces[number].summary.segment <= first { return }
+            if indexes.indices.contains(number), indexes[number].summary.segment <= first { return }
         }
     }
 
     private mutating func remove(_ number: Int) throws(LogError) {
-        let segment = pieces[number].summary.segment
+        let segment = indexes[number].summary.segment
         try io { () throws(FileError) in try fileSystem.remove(path(segment)) }
-        pieces.remove(at: number)
+        indexes.remove(at: number)
     }
 
     /// Removes the indexes of segments before `segment`, the first remaining one.
     mutating func removeAll(before segment: Offset) {
-        while let first = pieces.first, first.summary.segment < segment {
+        while let first = indexes.first, first.summary.segment < segment {
             // The next start removes a leftover.
             try? fileSystem.remove(path(first.summary.segment))
-            pieces.removeFirst()
+            indexes.removeFirst()
         }
     }
 
@@ -206,17 +207,17 @@ struct TransactionIndexes {
     ///
     /// - Parameter found: the segments that have index files.
     mutating func alignFiles(found: [Offset]) {
-        let kept = Set(pieces.map(\.summary.segment))
+        let kept = Set(indexes.map(\.summary.segment))
         for segment in found where !kept.contains(segment) {
             try? fileSystem.remove(path(segment))
         }
-        for number in pieces.indices {
-            guard let index = pieces[number].index else { continue }
-            let bytes = try? fileSystem.readFile(path(pieces[number].summary.segment))
+        for number in indexes.indices {
+            guard let index = indexes[number].index else { continue }
+            let bytes = try? fileSystem.readFile(path(indexes[number].summary.segment))
             if bytes != index.encoded { write(number) }
         }
-        for number in pieces.indices.dropLast() where pieces[number].isWritten {
-            pieces[number].index = nil
+        for number in indexes.indices.dropLast() where indexes[number].isWritten {
+            indexes[number].index = nil
         }
     }
 }

@@ -28,9 +28,9 @@ package struct AbandonedLog: Sendable {
                 guard try fileSystem.size(of: path) != nil else { continue }
                 let file = try fileSystem.open(path, .readWrite)
                 for start in stride(from: bytes.lowerBound, to: bytes.upperBound, by: 1 << 20) {
-                    var piece = [UInt8](repeating: 0, count: min(1 << 20, bytes.upperBound - start))
-                    let count = try file.read(intoArray: &piece, at: start)
-                    try file.write(array: Array(piece[..<count]), at: start)
+                    var chunk = [UInt8](repeating: 0, count: min(1 << 20, bytes.upperBound - start))
+                    let count = try file.read(intoArray: &chunk, at: start)
+                    try file.write(array: Array(chunk[..<count]), at: start)
                 }
                 try file.sync()
             }
@@ -44,12 +44,12 @@ extension Log {
     /// - Parameter keepsUnsynced: whether records may have been committed before they were durable here.
     /// - Returns: what `RecoveryOptions` needs to open the log again.
     package func abandon(keepsUnsynced: Bool) -> AbandonedLog {
-        defer { refusal = .closed }
+        defer { unavailableReason = .closed }
         // A corrupt log may end before its files do, and only its repair may truncate it.
-        let isDamaged = if case .damaged? = refusal { true } else { false }
+        let isCorrupt = if case .corrupt? = unavailableReason { true } else { false }
         return AbandonedLog(
             durableEnd: durableOffset, requiredEnd: keepsUnsynced ? logEndOffset : durableOffset,
-            keepsUnsynced: keepsUnsynced || isDamaged,
+            keepsUnsynced: keepsUnsynced || isCorrupt,
             unsynced: segments.filter { $0.durableSize < $0.size }.map {
                 (segment: $0.name, bytes: $0.durableSize..<$0.size)
             })

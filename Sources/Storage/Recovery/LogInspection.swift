@@ -47,7 +47,7 @@ package struct SegmentFileReader {
         switch try io({ () throws(FileError) in try scanner.next() }) {
         case .end:
             return nil
-        case .flaw(let error, let position):
+        case .invalid(let error, let position):
             // The active segment may end in preallocated zeros.
             if try io({ () throws(FileError) in try file.hasOnlyZeros(from: position) }) {
                 return nil
@@ -98,10 +98,12 @@ package struct LogInspection {
             }
             known.remove(name)
             let files = try io { () throws(FileError) in try fileSystem.contents(of: folder) }
-            try inspectFolder(folder, files, logs[name].noted.checkpoint)
+            try inspectFolder(folder, files, logs[name].checkpointed.checkpoint)
         }
         for folder in known.sorted()
-        where logs[folder].noted.highWatermark ?? 0 > 0 && !RenamedFolder.stray.matches(folder) {
+        where logs[folder].checkpointed.highWatermark ?? 0 > 0
+            && !RenamedFolder.stray.matches(folder)
+        {
             report("\(directory)/\(folder)", "is missing, but had committed records")
         }
     }
@@ -139,7 +141,7 @@ package struct LogInspection {
             report(folder, "starts at offset \(first.baseOffset), but should start at \(start)")
         }
         try inspectEpochs(folder, epochs)
-        if names.contains(DamageMarker.fileName) {
+        if names.contains(CorruptionMarker.fileName) {
             report(folder, "was found corrupt when it was last opened")
         }
     }

@@ -19,15 +19,15 @@ extension LogRecovery {
             epochs = known
             return
         }
-        var survey = EpochSurvey(known: known ?? EpochCache(), below: checkpoint.recoveryPoint)
-        try note(segments[(known == nil ? 0 : firstToCheck)...], in: &survey)
-        if survey.isFileForeign {
+        var scan = EpochScan(known: known ?? EpochCache(), below: checkpoint.recoveryPoint)
+        try scanHeaders(segments[(known == nil ? 0 : firstToCheck)...], in: &scan)
+        if scan.isFileForeign {
             known = nil
-            survey = EpochSurvey()
-            try note(segments[...], in: &survey)
+            scan = EpochScan()
+            try scanHeaders(segments[...], in: &scan)
         }
-        epochs = survey.epochs
-        loneLastEpoch = survey.loneLastEpoch
+        epochs = scan.epochs
+        loneLastEpoch = scan.loneLastEpoch
     }
 
     /// Trims the epochs to the recovered log.
@@ -37,7 +37,7 @@ extension LogRecovery {
         epochs.advanceStart(to: logStartOffset)
         lastBatchEpoch = logEndOffset > logStartOffset ? epochs.epoch(at: logEndOffset + -1) : .none
         // The records above the corruption still exist; their truncation rewrites the file.
-        guard !report.isDamaged else { return }
+        guard !report.isCorrupt else { return }
         var stored = storedEpochs
         stored?.advanceStart(to: logStartOffset)
         report.rebuiltEpochs = stored != epochs && (hasEpochFile || !epochs.entries.isEmpty)
@@ -47,8 +47,8 @@ extension LogRecovery {
         max(checkpoint.logStartOffset ?? 0, segments.first?.baseOffset ?? 0)
     }
 
-    private mutating func note(
-        _ segments: ArraySlice<Segment>, in survey: inout EpochSurvey
+    private mutating func scanHeaders(
+        _ segments: ArraySlice<Segment>, in scan: inout EpochScan
     ) throws(LogError) {
         failedReads = [:]
         for segment in segments {
@@ -57,9 +57,9 @@ extension LogRecovery {
                 var scanner = try segment.scanner(from: segment.start, checksCRC: false)
                 // Nothing reads the rest of a segment after corruption.
                 while case .batch(let header, let position) = try io({ () throws(FileError) in
-                    try scanner.nextTryingTwice()
+                    try scanner.nextWithRetry()
                 }) {
-                    survey.note(header)
+                    scan.record(header)
                     end = position + header.totalSize
                 }
             } catch {
@@ -97,7 +97,7 @@ extension LogRecovery {
     private func batch(with offset: Offset) throws(LogError) -> RecordBatchHeader? {
         guard let segment = segments.last(where: { $0.baseOffset <= offset }) else { return nil }
         do throws(LogError) {
-            let start = try segment.loadIndex().place(for: offset)
+            let start = try segment.loadIndex().location(for: offset)
             var scanner = try segment.scanner(from: start, checksCRC: false, window: 4_096)
             while case .batch(let header, _) = try io({ () throws(FileError) in
                 try scanner.next()

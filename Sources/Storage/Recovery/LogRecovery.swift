@@ -26,26 +26,26 @@ struct LogRecovery {
     private(set) var logEndOffset = Offset(0)
     var lastBatchEpoch = LeaderEpoch.none
     /// Segments above corruption, left on disk but not part of the log.
-    private(set) var setAside: [SegmentName] = []
+    private(set) var quarantinedSegments: [SegmentName] = []
 
     /// The suffix of the empty segment that replaces all others in a full truncation.
-    static let anewSuffix = ".anew"
+    static let restartSuffix = ".anew"
 
     /// Whether the checkpointed log start offset is above the log end, and must be cleared before the log grows.
-    private(set) var isLogStartUntrue = false
+    private(set) var isLogStartInvalid = false
 
     var producers: LogProducers
     /// The names of the producer snapshot and transaction index files.
     private(set) var producerFiles: [String] = []
     /// No batch from this offset on has a producer id.
-    private(set) var quietFrom = Offset.max
+    private(set) var noProducersFrom = Offset.max
 
-    private var damageMarker: DamageMarker?
-    var hasDamageMarker: Bool { damageMarker != nil }
+    private var corruptionMarker: CorruptionMarker?
+    var hasCorruptionMarker: Bool { corruptionMarker != nil }
     /// Whether only zeros follow the last valid batch.
     private var endsInZeros = false
     /// See `findUntrimmedSegment`.
-    private var uncutSegment: Offset?
+    private var untrimmedSegment: Offset?
     private(set) var hasEpochFile = false
     /// The contents of the epoch file.
     var storedEpochs: EpochCache?
@@ -75,17 +75,19 @@ struct LogRecovery {
         let firstBase = segments.first?.baseOffset ?? checkpoint.logStartOffset ?? 0
         if segments.isEmpty {
             try startEmptyLog(at: firstBase)
-        } else if isClean, !hasDamageMarker, try openTrusted() {
+        } else if isClean, !hasCorruptionMarker, try openTrusted() {
             report.outcome = .trusted
         } else {
-            findUncutSegment()
+            findUntrimmedSegment()
             try dropCaches()
             try findEpochs(isClean: false)
             try checkSegments()
-            if let noted = checkpoint.logStartOffset, noted > logEndOffset, !report.isDamaged {
+            if let checkpointed = checkpoint.logStartOffset, checkpointed > logEndOffset,
+                !report.isCorrupt
+            {
                 // No log starts above its durable end, so the checkpoint is wrong and the records below it are live.
                 checkpoint.logStartOffset = nil
-                isLogStartUntrue = true
+                isLogStartInvalid = true
                 try findEpochs(isClean: false)
                 try checkSegments()
             }
@@ -94,12 +96,12 @@ struct LogRecovery {
         try removeObsoleteSegments()
         finishEpochs()
         try findProducers()
-        guard report.isDamaged != hasDamageMarker, report.readError == nil else { return }
+        guard report.isCorrupt != hasCorruptionMarker, report.readError == nil else { return }
         try io { () throws(FileError) in
-            if hasDamageMarker {
-                try DamageMarker.remove(in: directory, fileSystem)
+            if hasCorruptionMarker {
+                try CorruptionMarker.remove(in: directory, fileSystem)
             } else {
-                try DamageMarker().write(in: directory, fileSystem)
+                try CorruptionMarker().write(in: directory, fileSystem)
             }
         }
     }
@@ -119,13 +121,13 @@ struct LogRecovery {
         }
         let known = Set(bases)
         for name in names {
-            if name == DamageMarker.fileName {
+            if name == CorruptionMarker.fileName {
                 do throws(FileError) {
-                    damageMarker = try DamageMarker(readingIn: directory, fileSystem)
+                    corruptionMarker = try CorruptionMarker(readingIn: directory, fileSystem)
                 } catch {
                     // A bad sector in the marker must not prevent the repair that it asks for.
                     guard locatesUnreadable, error.isUnreadable else { throw .io(error) }
-                    damageMarker = DamageMarker(logEndOffset: .max)
+                    corruptionMarker = CorruptionMarker(logEndOffset: .max)
                 }
             }
             if name == EpochCache.fileName { hasEpochFile = true }
@@ -163,8 +165,8 @@ struct LogRecovery {
             report.removedFiles += removed
             names = try listFiles()
         }
-        guard names.contains(where: { $0.hasSuffix(Self.anewSuffix) }) else { return names }
-        try finishStartingAnew(names)
+        guard names.contains(where: { $0.hasSuffix(Self.restartSuffix) }) else { return names }
+        try finishFullTruncation(names)
         return try listFiles()
     }
 
@@ -173,8 +175,8 @@ struct LogRecovery {
     }
 
     /// Completes an interrupted full truncation if it was committed, and rolls it back otherwise.
-    private mutating func finishStartingAnew(_ names: [String]) throws(LogError) {
-        let prepared = names.filter { $0.hasSuffix(".log\(Self.anewSuffix)") }
+    private mutating func finishFullTruncation(_ names: [String]) throws(LogError) {
+        let prepared = names.filter { $0.hasSuffix(".log\(Self.restartSuffix)") }
         guard !prepared.isEmpty else { return }
         let old = names.filter { $0.hasSuffix(".log") }
         // Without other segments the new one is the log, regardless of the checkpoint.
@@ -183,7 +185,7 @@ struct LogRecovery {
         }
         try io { () throws(FileError) in
             for name in prepared
-            where name != chosen.map({ $0.log + Self.anewSuffix }) {
+            where name != chosen.map({ $0.log + Self.restartSuffix }) {
                 try fileSystem.remove("\(directory)/\(name)")
             }
             if let chosen {
@@ -191,7 +193,7 @@ struct LogRecovery {
                 // Sync first, or the next recovery could take restored old segments for the log.
                 try fileSystem.syncDirectory(directory)
                 try fileSystem.rename(
-                    "\(directory)/\(chosen.log)\(Self.anewSuffix)",
+                    "\(directory)/\(chosen.log)\(Self.restartSuffix)",
                     to: "\(directory)/\(chosen.log)")
             }
             try fileSystem.syncDirectory(directory)
@@ -249,9 +251,9 @@ struct LogRecovery {
         do throws(LogError) {
             try findEpochs(isClean: true)
             var walk = SegmentWalk(last, epochs: epochs, checksCRC: false)
-            walk.start = try last.loadIndex().lastPlace
+            walk.start = try last.loadIndex().lastLocation
             try walk.run()
-            guard walk.flaw == nil, walk.nextOffset >= checkpoint.floor else { return false }
+            guard walk.corruption == nil, walk.nextOffset >= checkpoint.floor else { return false }
             logEndOffset = walk.nextOffset
             return true
         } catch {
@@ -267,7 +269,8 @@ struct LogRecovery {
         // Any segments may remain below the log start after an interrupted removal. A log marked corrupt is checked
         // from its start, because the corruption may be anywhere.
         let known = max(
-            hasDamageMarker || locatesUnreadable ? 0 : uncutSegment ?? checkpoint.recoveryPoint,
+            hasCorruptionMarker || locatesUnreadable
+                ? 0 : untrimmedSegment ?? checkpoint.recoveryPoint,
             checkpoint.logStartOffset ?? 0)
         return segments.lastIndex { $0.baseOffset <= known } ?? 0
     }
@@ -275,12 +278,12 @@ struct LogRecovery {
     /// Finds a segment that ends at the recovery point and may still have preallocated zeros.
     ///
     /// It may have been active at the checkpoint. A trimmed segment has matching index files.
-    private mutating func findUncutSegment() {
+    private mutating func findUntrimmedSegment() {
         let end = checkpoint.recoveryPoint
         guard let index = segments.firstIndex(where: { $0.baseOffset == end }), index > 0,
-            end > checkpoint.logStartOffset ?? 0, !segments[index - 1].hasFittingIndexFiles
+            end > checkpoint.logStartOffset ?? 0, !segments[index - 1].hasValidIndexFiles
         else { return }
-        uncutSegment = segments[index - 1].baseOffset
+        untrimmedSegment = segments[index - 1].baseOffset
     }
 
     /// Drops the page cache, which after a failed sync may hold data that never reached the disk.
@@ -294,7 +297,7 @@ struct LogRecovery {
     private mutating func checkSegments() throws(LogError) {
         let first = firstToCheck
         var expected = segments[first].baseOffset
-        quietFrom = expected
+        noProducersFrom = expected
         let logStart = checkpoint.logStartOffset ?? 0
         var liveEpochs = epochs
         liveEpochs.advanceStart(to: logStart)
@@ -312,14 +315,16 @@ struct LogRecovery {
             walk.failedRead = failedReads[segment.baseOffset]
             var unreadable = try walk.runAsFarAsReadable()
             report.checkedBytes += walk.end
-            if walk.hasProducers { quietFrom = .max }
+            if walk.hasProducers { noProducersFrom = .max }
             segment.install(walk.index)
             expected = walk.nextOffset
-            var flaw = walk.flaw
+            var corruption = walk.corruption
             let isLast = index == segments.count - 1
             var isZeroFilled = false
             do throws(FileError) {
-                if flaw != nil { isZeroFilled = try segment.open().hasOnlyZeros(from: walk.end) }
+                if corruption != nil {
+                    isZeroFilled = try segment.open().hasOnlyZeros(from: walk.end)
+                }
             } catch {
                 guard error.isUnreadable else { throw .io(error) }
                 unreadable = .io(error)
@@ -328,16 +333,16 @@ struct LogRecovery {
             if isZeroFilled {
                 // The log writes zeros ahead of its batches. They are corruption only where records are known to
                 // have been: below the end in the marker, or below the floor, which `end` checks.
-                if expected < damageMarker?.logEndOffset ?? 0 {
+                if expected < corruptionMarker?.logEndOffset ?? 0 {
                     endsInZeros = isLast
                 } else {
                     try io { () throws(FileError) in
-                        try segment.leaveOutZeros(from: walk.end, isLast: isLast)
+                        try segment.excludeZeros(from: walk.end, isLast: isLast)
                     }
-                    flaw = nil
+                    corruption = nil
                 }
             }
-            if let reason = unreadable ?? flaw {
+            if let reason = unreadable ?? corruption {
                 return try end(
                     RecoveredEnd(
                         offset: expected, cause: unreadable == nil ? .badBatch : .unreadable),
@@ -366,21 +371,21 @@ struct LogRecovery {
         let last = segments[index]
         let rest = segments[(index + 1)...]
         segments.removeLast(rest.count)
-        let verdict = end.verdict(
-            floor: checkpoint.floor, wasFoundDamaged: hasDamageMarker,
+        let decision = end.decision(
+            floor: checkpoint.floor, wasFoundCorrupt: hasCorruptionMarker,
             logStart: checkpoint.logStartOffset ?? 0)
-        switch verdict {
-        case .whole:
+        switch decision {
+        case .intact:
             report.outcome = .recovered(truncatedBytes: 0)
-        case .cut:
+        case .truncate:
             let torn = last.size - position
             if torn > 0 { try last.truncate(to: position) }
             try remove(rest, alsoTruncated: torn)
-        case .damaged:
-            setAside = rest.map(\.name)
+        case .corrupt:
+            quarantinedSegments = rest.map(\.name)
             if position < last.size || last.hasReserve { last.limit(to: position) }
             report.lacksOnlyItsEnd = reason == nil || endsInZeros
-            report.outcome = .damaged(
+            report.outcome = .corrupt(
                 at: end.offset, reason ?? .missingRecords(from: end.offset, to: checkpoint.floor))
         }
     }
@@ -400,12 +405,13 @@ struct LogRecovery {
 
     private mutating func findLogStart(firstBase: Offset) {
         let start = RecoveredStart(
-            first: firstBase, noted: checkpoint.logStartOffset, end: logEndOffset,
-            isEndDamaged: report.isDamaged)
+            first: firstBase, checkpointed: checkpoint.logStartOffset, end: logEndOffset,
+            isEndCorrupt: report.isCorrupt)
         logStartOffset = start.offset
-        if start.isNoteUntrue { isLogStartUntrue = true }
-        if start.isDamaged, let noted = checkpoint.logStartOffset {
-            report.outcome = .damaged(at: noted, .missingRecords(from: noted, to: firstBase))
+        if start.isCheckpointInvalid { isLogStartInvalid = true }
+        if start.isCorrupt, let checkpointed = checkpoint.logStartOffset {
+            report.outcome = .corrupt(
+                at: checkpointed, .missingRecords(from: checkpointed, to: firstBase))
         }
     }
 

@@ -23,7 +23,7 @@ package struct RecoveryReport: Sendable, Hashable {
         /// The log was checked from the recovery point on, and any torn tail was truncated.
         case recovered(truncatedBytes: Int)
         /// The log is corrupt from `at` on; it serves the records below, and rejects appends until it is truncated.
-        case damaged(at: Offset, LogError)
+        case corrupt(at: Offset, LogError)
     }
 
     package var outcome = Outcome.trusted
@@ -38,12 +38,12 @@ package struct RecoveryReport: Sendable, Hashable {
     /// The offset from which batches were replayed for producer state; `nil` if none were.
     package var producersReplayedFrom: Offset?
 
-    package var isDamaged: Bool {
-        if case .damaged = outcome { true } else { false }
+    package var isCorrupt: Bool {
+        if case .corrupt = outcome { true } else { false }
     }
 
     /// The failed read at which the log ends, if that is all that is known to be wrong with it.
     package var readError: LogError? {
-        if case .damaged(_, let error) = outcome, error.isUnreadable { error } else { nil }
+        if case .corrupt(_, let error) = outcome, error.isUnreadable { error } else { nil }
     }
 }

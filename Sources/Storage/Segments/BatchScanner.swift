@@ -9,7 +9,7 @@ struct BatchScanner {
         /// The scanned range ends after the last batch, at `position`.
         case end(position: Int)
         /// The bytes at `position` are not a complete, valid batch.
-        case flaw(RecordError, position: Int)
+        case invalid(RecordError, position: Int)
     }
 
     private let file: any File
@@ -30,12 +30,12 @@ struct BatchScanner {
     private var windowCount = 0
 
     init(
-        _ file: any File, from place: BatchPlace, to end: Int, epochs: EpochCache? = nil,
+        _ file: any File, from location: BatchLocation, to end: Int, epochs: EpochCache? = nil,
         checksCRC: Bool, window: Int, waits: Bool = true
     ) {
-        self.init(file, from: place.position, to: end, checksCRC: checksCRC, window: window)
+        self.init(file, from: location.position, to: end, checksCRC: checksCRC, window: window)
         self.waits = waits
-        sequence = BatchSequence(at: place, epochs: epochs)
+        sequence = BatchSequence(at: location, epochs: epochs)
     }
 
     /// Accepts every complete batch, regardless of its offsets and epoch.
@@ -59,34 +59,34 @@ struct BatchScanner {
         do throws(RecordError) {
             header = try parseHeader()
         } catch {
-            return .flaw(error, position: position)
+            return .invalid(error, position: position)
         }
         guard header.totalSize <= end - position else {
-            return .flaw(
+            return .invalid(
                 .incomplete(needed: header.totalSize, available: end - position),
                 position: position)
         }
         if checksCRC, checksCRCFrom == 0 || header.nextOffset >= checksCRCFrom {
             guard let crc = try checksum(of: header) else {
-                return .flaw(
+                return .invalid(
                     .incomplete(needed: header.totalSize, available: 0), position: position)
             }
             guard crc == header.crc else {
-                return .flaw(
+                return .invalid(
                     .checksumMismatch(stored: header.crc, computed: crc), position: position)
             }
         }
         do throws(RecordError) {
-            try sequence?.take(header)
+            try sequence?.accept(header)
         } catch {
-            return .flaw(error, position: position)
+            return .invalid(error, position: position)
         }
         defer { position += header.totalSize }
         return .batch(header, position: position)
     }
 
     /// Like `next`, but retries once after EIO, for callers that take a log out of service on a failed read.
-    mutating func nextTryingTwice() throws(FileError) -> Step {
+    mutating func nextWithRetry() throws(FileError) -> Step {
         do throws(FileError) {
             return try next()
         } catch {

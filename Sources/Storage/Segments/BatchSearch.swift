@@ -23,7 +23,7 @@ struct BatchSearch: LogSearch {
 
     var failure: LogError? { .missingRecords(from: offset, to: end) }
 
-    func begin(in log: Log) throws(LogError) -> LogRead<ReadBatches> {
+    func restart(in log: Log) throws(LogError) -> LogRead<ReadBatches> {
         try log.readCached(from: offset, below: end, maxBytes: maxBytes)
     }
 
@@ -33,21 +33,21 @@ struct BatchSearch: LogSearch {
 
     func mayBeIn(_ segment: Segment) -> Bool { true }
 
-    func knownStart(in segment: Segment, of log: Log) -> BatchPlace? {
-        log.readPlaces.position(of: offset, in: segment, generation: log.generation).map {
-            BatchPlace(position: $0, known: .baseOffset(offset))
+    func knownStart(in segment: Segment, of log: Log) -> BatchLocation? {
+        log.readLocations.position(of: offset, in: segment, generation: log.generation).map {
+            BatchLocation(position: $0, known: .baseOffset(offset))
         }
     }
 
-    func note(_ batches: ReadBatches, in log: Log) {
-        if let place = batches.place, batches.end < log.logEndOffset {
-            log.readPlaces.note(place, of: batches.end, generation: log.generation)
+    func cacheResult(_ batches: ReadBatches, in log: Log) {
+        if let location = batches.location, batches.end < log.logEndOffset {
+            log.readLocations.record(location, of: batches.end, generation: log.generation)
         }
     }
 
-    func start(in index: SegmentIndex) -> BatchPlace { index.place(for: offset) }
+    func start(in index: SegmentIndex) -> BatchLocation { index.location(for: offset) }
 
-    func look(in segment: SegmentReader) throws(LogError) -> ReadBatches? {
+    func scan(in segment: SegmentReader) throws(LogError) -> ReadBatches? {
         let start = try segment.start(of: self)
         var position = start.position
         var sequence = BatchSequence(at: start, epochs: epochs)
@@ -57,9 +57,9 @@ struct BatchSearch: LogSearch {
         while position < segment.size {
             let count = min(wanted, segment.size - position)
             let chunk = try segment.bytes(at: position, count: count)
-            let walk = ChunkWalk(self, chunk, at: position, segmentSize: segment.size)
-            let outcome: ChunkWalk.Outcome
-            do throws(ChunkWalk.Flaw) {
+            let walk = ChunkScan(self, chunk, at: position, segmentSize: segment.size)
+            let outcome: ChunkScan.Outcome
+            do throws(ChunkScan.InvalidBatch) {
                 outcome = try walk.run(&sequence)
             } catch {
                 throw .corruptBatch(
@@ -75,7 +75,7 @@ struct BatchSearch: LogSearch {
                 }
                 return ReadBatches(
                     bytes: batches, end: end,
-                    place: ReadPlace(segment: segment.identity, position: next))
+                    location: ReadLocation(segment: segment.identity, position: next))
             case .placeholder(let header):
                 let (batch, _) = RecordBatches.placeholder(
                     offset..<end, epoch: header.leaderEpoch, isPurged: header.isPurged)
@@ -98,31 +98,31 @@ package struct ReadBatches: Sendable {
     /// The offset after the last batch, or the requested offset if there is none.
     package var end: Offset
     /// `nil` if they came from memory.
-    var place: ReadPlace?
+    var location: ReadLocation?
 
     /// Creates an empty result.
     package init(end: Offset) {
         self.end = end
     }
 
-    init(bytes: ByteBuffer, end: Offset, place: ReadPlace? = nil) {
+    init(bytes: ByteBuffer, end: Offset, location: ReadLocation? = nil) {
         self.bytes = bytes
         self.end = end
-        self.place = place
+        self.location = location
     }
 }
 
 /// The location of a batch in a log's files.
-struct ReadPlace: Sendable {
+struct ReadLocation: Sendable {
     let segment: Segment.Identity
     let position: Int
 }
 
 /// The locations at which recent readers will continue, which saves them the index lookup and the scan after it.
-struct ReadPlaces {
+struct ReadLocationCache {
     private struct Entry {
         var offset: Offset
-        var place: ReadPlace
+        var location: ReadLocation
     }
 
     private var entries: [Entry] = []
@@ -134,13 +134,13 @@ struct ReadPlaces {
     private static let limit = 16
 
     /// Records that the batch with base offset `offset` is at `location`.
-    mutating func note(_ place: ReadPlace, of offset: Offset, generation: UInt64) {
+    mutating func record(_ location: ReadLocation, of offset: Offset, generation: UInt64) {
         if generation != self.generation {
             self.generation = generation
             entries = []
             oldest = 0
         }
-        let entry = Entry(offset: offset, place: place)
+        let entry = Entry(offset: offset, location: location)
         if let index = entries.firstIndex(where: { $0.offset == offset }) {
             entries[index] = entry
         } else if entries.count < Self.limit {
@@ -153,13 +153,15 @@ struct ReadPlaces {
 
     func position(of offset: Offset, in segment: Segment, generation: UInt64) -> Int? {
         guard generation == self.generation else { return nil }
-        let found = entries.first { $0.offset == offset && $0.place.segment === segment.identity }
-        return found?.place.position
+        let found = entries.first {
+            $0.offset == offset && $0.location.segment === segment.identity
+        }
+        return found?.location.position
     }
 }
 
 /// Selects and validates the batches to return from one chunk of a segment.
-private struct ChunkWalk {
+private struct ChunkScan {
     enum Outcome {
         /// The last batch ends at offset `end`, and at byte `position` of the segment.
         case batches(ByteBuffer, end: Offset, position: Int)
@@ -171,19 +173,19 @@ private struct ChunkWalk {
     }
 
     /// An invalid batch at `position` of the segment.
-    struct Flaw: Error {
+    struct InvalidBatch: Error {
         var position: Int
         var reason: RecordError
     }
 
     private enum Step {
         /// The batch is below the requested offset.
-        case passed(RecordBatchHeader)
+        case skipped(RecordBatchHeader)
         case found(RecordBatchHeader)
         /// The batch is beyond the offset or size limit.
         case ended(RecordBatchHeader)
         /// The chunk ends within the batch.
-        case cut(bytes: Int)
+        case incomplete(bytes: Int)
     }
 
     private let search: BatchSearch
@@ -200,7 +202,7 @@ private struct ChunkWalk {
     }
 
     /// - Parameter sequence: expects this chunk's first batch on entry, and the next chunk's on return.
-    func run(_ sequence: inout BatchSequence) throws(Flaw) -> Outcome {
+    func run(_ sequence: inout BatchSequence) throws(InvalidBatch) -> Outcome {
         var found: (start: Int, end: Offset)?
         var index = 0
         walk: while index < chunk.readableBytes {
@@ -211,10 +213,10 @@ private struct ChunkWalk {
             } catch {
                 // Return the valid batches before it; the next read starts at this batch and fails.
                 if found != nil { break }
-                throw Flaw(position: start + index, reason: error)
+                throw InvalidBatch(position: start + index, reason: error)
             }
             switch step {
-            case .passed(let header):
+            case .skipped(let header):
                 index += header.totalSize
             case .found(let header):
                 found = (found?.start ?? index, header.nextOffset)
@@ -222,7 +224,7 @@ private struct ChunkWalk {
             case .ended(let header):
                 if found == nil { return header.isPlaceholder ? .placeholder(header) : .none }
                 break walk
-            case .cut(let bytes):
+            case .incomplete(let bytes):
                 sequence = before
                 if found == nil { return .needs(position: start + index, bytes: bytes) }
                 break walk
@@ -244,20 +246,20 @@ private struct ChunkWalk {
         try chunk.withUnsafeReadableBytes { bytes throws(RecordError) in
             let rest = UnsafeRawBufferPointer(rebasing: bytes[index...])
             guard rest.count >= RecordBatchHeader.size || start + bytes.count == segmentSize else {
-                return .cut(bytes: RecordBatchHeader.size)
+                return .incomplete(bytes: RecordBatchHeader.size)
             }
             let header = try RecordBatchHeader(parsing: rest)
             let left = segmentSize - start - index
             guard header.totalSize <= left else {
                 throw .incomplete(needed: header.totalSize, available: left)
             }
-            try sequence.take(header)
+            try sequence.accept(header)
             // Otherwise a reader would wait forever for offsets that only this batch claims.
             guard header.nextOffset <= search.logEnd else {
                 throw .invalidHeader("it ends above the log end offset")
             }
             guard header.nextOffset > search.offset else {
-                return .passed(header)
+                return .skipped(header)
             }
             // S17: a reader advances to any end. A batch that spans the end is excluded, but compaction merges batches,
             // so an old end such as a checkpointed high watermark can lie within a placeholder.
@@ -266,7 +268,9 @@ private struct ChunkWalk {
             if let first, index + header.totalSize - first > search.maxBytes {
                 return .ended(header)
             }
-            guard header.totalSize <= rest.count else { return .cut(bytes: header.totalSize) }
+            guard header.totalSize <= rest.count else {
+                return .incomplete(bytes: header.totalSize)
+            }
             // S2: no batch is returned before its CRC is checked.
             try header.checkCRC(rest)
             return isAcrossEnd ? .ended(header) : .found(header)

@@ -1,17 +1,17 @@
 import Essentials
 
 /// The result of a read that must not block on the disk.
-package enum LogRead<Answer: Sendable>: Sendable {
+package enum LogRead<Output: Sendable>: Sendable {
     /// `nil` if nothing matches.
-    case found(Answer?)
+    case found(Output?)
     /// Perform the read on a thread that may block, and pass its outcome to `Log.resume`.
-    case needsDisk(ColdRead<Answer>)
+    case needsDisk(ColdRead<Output>)
 }
 
 /// A read of data that is not in memory: a snapshot of segments, and the search to run on them.
 ///
 /// It may be performed on any thread, even after the log was closed or truncated, which `Log.resume` detects.
-package struct ColdRead<Answer: Sendable>: Sendable {
+package struct ColdRead<Output: Sendable>: Sendable {
     struct Part: Sendable {
         let identity: Segment.Identity
         let baseOffset: Offset
@@ -21,7 +21,7 @@ package struct ColdRead<Answer: Sendable>: Sendable {
         /// If `nil`, the read opens the file and the log adopts it.
         var file: (any File)?
         /// The start location, if it was cached or the index was in memory.
-        var start: BatchPlace?
+        var start: BatchLocation?
         var maxTimestamp: Int64?
         /// The timestamp of the first batch, if it was read.
         var firstTimestamp: Int64?
@@ -29,7 +29,7 @@ package struct ColdRead<Answer: Sendable>: Sendable {
         var index: (SegmentIndex, isNew: Bool)?
     }
 
-    let search: any LogSearch<Answer>
+    let search: any LogSearch<Output>
     let fileSystem: any FileSystem
     let generation: UInt64
     var parts: [Part]
@@ -38,12 +38,12 @@ package struct ColdRead<Answer: Sendable>: Sendable {
     package struct Outcome: Sendable {
         let read: ColdRead
         /// `nil` if no segment has a match.
-        let result: Result<Answer?, LogError>
+        let result: Result<Output?, LogError>
     }
 
     /// Performs the read, blocking.
     package consuming func perform() -> Outcome {
-        var result: Result<Answer?, LogError> = .success(nil)
+        var result: Result<Output?, LogError> = .success(nil)
         for number in parts.indices {
             var part = parts[number]
             result = perform(&part)
@@ -54,28 +54,28 @@ package struct ColdRead<Answer: Sendable>: Sendable {
         return Outcome(read: self, result: result)
     }
 
-    private func perform(_ part: inout Part) -> Result<Answer?, LogError> {
+    private func perform(_ part: inout Part) -> Result<Output?, LogError> {
         // `Segment` is not thread-safe, so this thread uses a copy.
         let segment = Segment(
             baseOffset: part.baseOffset, directory: part.directory, size: part.size,
             durableSize: part.size, file: part.file, fileSystem: fileSystem,
             interval: part.interval, copyOf: part.identity)
-        if let known = part.maxTimestamp { segment.note(maxTimestamp: known) }
+        if let known = part.maxTimestamp { segment.cache(maxTimestamp: known) }
         guard search.mayBeIn(segment) else { return .success(nil) }
         defer {
             (part.file, part.index) = segment.found()
             part.maxTimestamp = segment.maxTimestamp
-            part.firstTimestamp = segment.notedFirstTimestamp
+            part.firstTimestamp = segment.cachedFirstTimestamp
         }
         do throws(LogError) {
             do throws(LogError) {
                 return .success(
-                    try search.look(in: SegmentReader(segment, waits: true, start: part.start)))
+                    try search.scan(in: SegmentReader(segment, waits: true, start: part.start)))
             } catch {
-                guard error.isOfBytes else { throw error }
+                guard error.isCorruption else { throw error }
                 // S1: the index may be wrong. Retry with a rebuilt one; real corruption fails the same way again.
-                try segment.remakeIndex()
-                return .success(try search.look(in: SegmentReader(segment, waits: true)))
+                try segment.rebuildIndex()
+                return .success(try search.scan(in: SegmentReader(segment, waits: true)))
             }
         } catch {
             return .failure(error)

@@ -5,7 +5,7 @@ import Synchronization
 
 /// An in-memory cache of the latest batches, so that readers at the log end need no file access.
 struct RecentBatches {
-    private struct Piece {
+    private struct Entry {
         var baseOffset: Offset
         var nextOffset: Offset
         /// Whole batches, contiguous with the previous entry.
@@ -14,7 +14,7 @@ struct RecentBatches {
 
     private let maxBytes: Int
     private let share = TailShare()
-    private var pieces: [Piece] = []
+    private var entries: [Entry] = []
     /// The index of the first live entry; earlier ones are removed in bulk.
     private var first = 0
     private var byteCount = 0
@@ -26,46 +26,46 @@ struct RecentBatches {
     mutating func append(_ bytes: ByteBuffer, offsets: Range<Offset>) {
         let maxBytes = min(maxBytes, share.bytes)
         guard bytes.readableBytes <= maxBytes else { return removeAll() }
-        pieces.append(
-            Piece(baseOffset: offsets.lowerBound, nextOffset: offsets.upperBound, bytes: bytes))
+        entries.append(
+            Entry(baseOffset: offsets.lowerBound, nextOffset: offsets.upperBound, bytes: bytes))
         byteCount += bytes.readableBytes
         while byteCount > maxBytes {
-            byteCount -= pieces[first].bytes.readableBytes
-            pieces[first].bytes = ByteBuffer()
+            byteCount -= entries[first].bytes.readableBytes
+            entries[first].bytes = ByteBuffer()
             first += 1
         }
-        if first > 32, first * 2 > pieces.count {
-            pieces.removeFirst(first)
+        if first > 32, first * 2 > entries.count {
+            entries.removeFirst(first)
             first = 0
         }
     }
 
     mutating func removeAll() {
-        pieces.removeAll()
+        entries.removeAll()
         first = 0
         byteCount = 0
     }
 
     /// Evicts the batches below `end`.
     mutating func forget(below end: Offset) {
-        while first < pieces.count, pieces[first].nextOffset <= end {
-            byteCount -= pieces[first].bytes.readableBytes
-            pieces[first].bytes = ByteBuffer()
+        while first < entries.count, entries[first].nextOffset <= end {
+            byteCount -= entries[first].bytes.readableBytes
+            entries[first].bytes = ByteBuffer()
             first += 1
         }
     }
 
     /// Evicts the batches at or above `end`.
     mutating func truncate(to end: Offset) {
-        while pieces.count > first, let last = pieces.last, last.nextOffset > end {
+        while entries.count > first, let last = entries.last, last.nextOffset > end {
             byteCount -= last.bytes.readableBytes
-            pieces.removeLast()
+            entries.removeLast()
         }
     }
 
     /// Returns whole batches from the one with `offset`, below `end` and up to `maxBytes`; `nil` on a cache miss.
     func read(from offset: Offset, below end: Offset, maxBytes: Int) -> ReadBatches? {
-        let live = pieces[first...]
+        let live = entries[first...]
         let start = live.partitioningIndex { $0.nextOffset > offset }
         guard start < live.endIndex, live[start].baseOffset <= offset else { return nil }
         let bytes = live[start].bytes
@@ -79,29 +79,29 @@ struct RecentBatches {
         }
         // Add whole following entries while they fit.
         var byteCount = range.count
-        let rest = live[(start + 1)...].prefix { piece in
-            byteCount += piece.bytes.readableBytes
-            return piece.nextOffset <= end && byteCount <= maxBytes
+        let rest = live[(start + 1)...].prefix { entry in
+            byteCount += entry.bytes.readableBytes
+            return entry.nextOffset <= end && byteCount <= maxBytes
         }
         guard let last = rest.last else { return ReadBatches(bytes: head, end: readEnd) }
         // Allocate once, because a growing buffer copies repeatedly.
         var joined = ByteBufferAllocator().buffer(
             capacity: rest.reduce(range.count) { $0 + $1.bytes.readableBytes })
         joined.writeImmutableBuffer(head)
-        for piece in rest { joined.writeImmutableBuffer(piece.bytes) }
+        for entry in rest { joined.writeImmutableBuffer(entry.bytes) }
         return ReadBatches(bytes: joined, end: last.nextOffset)
     }
 
     /// Returns the bytes of an entry to serve and their end offset, or `nil` if no batch is below `end`.
     private static func range(
-        in piece: ByteBuffer, from offset: Offset, below end: Offset, maxBytes: Int
+        in entry: ByteBuffer, from offset: Offset, below end: Offset, maxBytes: Int
     ) -> (Range<Int>, end: Offset)? {
         var start: Int?
         var readEnd = offset
-        var index = piece.readerIndex
-        while index < piece.writerIndex,
+        var index = entry.readerIndex
+        while index < entry.writerIndex,
             // They were checked when they were appended.
-            let batch = try? RecordBatchHeader(piece, at: index)
+            let batch = try? RecordBatchHeader(entry, at: index)
         {
             guard batch.nextOffset <= end else { break }
             if batch.nextOffset > offset {

@@ -17,7 +17,7 @@ package struct SealedSegment: Sendable {
     /// Drops the segment from the page cache afterwards, unless it was cached before.
     /// - Parameter throttle: called with the size of each batch; may block, or throw to cancel.
     package func check(
-        pace: (Int) throws(LogError) -> Void
+        throttle: (Int) throws(LogError) -> Void
     ) throws(LogError) -> (at: Offset, LogError)? {
         var next = baseOffset
         let file: any File
@@ -29,7 +29,7 @@ package struct SealedSegment: Sendable {
         let wasInMemory = isInMemory(file)
         defer { if !wasInMemory { file.dropCache() } }
         var scanner = BatchScanner(
-            file, from: BatchPlace(position: 0, known: .baseOffset(baseOffset)), to: size,
+            file, from: BatchLocation(position: 0, known: .baseOffset(baseOffset)), to: size,
             epochs: epochs, checksCRC: true, window: 1 << 20)
         while true {
             let step: BatchScanner.Step
@@ -44,11 +44,11 @@ package struct SealedSegment: Sendable {
                     return (next, .missingRecords(from: next, to: endOffset))
                 }
                 return nil
-            case .flaw(let error, let position):
+            case .invalid(let error, let position):
                 return (next, .corruptBatch(segment: path, position: position, error))
             case .batch(let header, _):
                 next = header.nextOffset
-                try pace(header.totalSize)
+                try throttle(header.totalSize)
             }
         }
     }
@@ -66,7 +66,7 @@ package struct SealedSegment: Sendable {
 extension Log {
     /// Returns all segments but the active one, or none while the log is unavailable.
     package func sealedSegments() -> [SealedSegment] {
-        guard refusal == nil else { return [] }
+        guard unavailableReason == nil else { return [] }
         return zip(segments, segments.dropFirst()).map { segment, next in
             SealedSegment(
                 baseOffset: segment.baseOffset, endOffset: next.baseOffset,
@@ -77,7 +77,7 @@ extension Log {
 
     /// Whether `segment` is still part of this log, unchanged.
     package func has(_ segment: SealedSegment) -> Bool {
-        refusal == nil && segment.generation == generation
+        unavailableReason == nil && segment.generation == generation
             && segments.contains { $0.identity === segment.identity }
     }
 }

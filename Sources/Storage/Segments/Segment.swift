@@ -1,5 +1,4 @@
 import Essentials
-import NIOCore
 import Records
 
 /// One file of a log, with consecutive batches from `baseOffset` on.
@@ -24,9 +23,9 @@ final class Segment {
     /// The approximate end of the zeros written ahead, in the active segment only.
     private var zeroedEnd = 0
     /// Whether zeros were trimmed without a sync, so that a power loss may restore them.
-    private(set) var isCutUnsynced = false
+    private(set) var isTrimUnsynced = false
     /// Whether an append was rolled back without a sync.
-    private(set) var wasCutBack = false
+    private(set) var hasUnsyncedRollback = false
     /// Opened lazily by `open`.
     private var file: (any File)?
     /// Loaded lazily by `loadIndex`.
@@ -38,8 +37,8 @@ final class Segment {
     /// Whether this is a read-only copy for another thread.
     private let isCopy: Bool
     /// The largest timestamp, cached for when the index is released.
-    private var notedMaxTimestamp: Int64?
-    private(set) var notedFirstTimestamp: Int64?
+    private var cachedMaxTimestamp: Int64?
+    private(set) var cachedFirstTimestamp: Int64?
     /// When the broker first saw that the segment begins without a timestamp; see `Log.rollByWallClock`.
     var untimedSince: Int64?
 
@@ -74,9 +73,9 @@ final class Segment {
 
     var name: SegmentName { SegmentName(baseOffset) }
     var path: String { "\(directory)/\(name.log)" }
-    var isDurable: Bool { durableSize == size && !isCutUnsynced }
+    var isDurable: Bool { durableSize == size && !isTrimUnsynced }
     /// The location of the first batch.
-    var start: BatchPlace { BatchPlace(position: 0, known: .baseOffset(baseOffset)) }
+    var start: BatchLocation { BatchLocation(position: 0, known: .baseOffset(baseOffset)) }
 
     func open() throws(FileError) -> any File {
         if let file { return file }
@@ -89,14 +88,14 @@ final class Segment {
     var hasIndex: Bool { index != nil }
     /// Whether an append needs no disk read.
     var isAppendable: Bool {
-        file != nil && index != nil && (size == 0 || notedFirstTimestamp != nil)
+        file != nil && index != nil && (size == 0 || cachedFirstTimestamp != nil)
     }
 
     /// Returns the state that a reader on another thread needs.
     ///
     /// - Parameter start: the start location; `nil` to use the index.
     func part<Answer>(
-        for search: some LogSearch<Answer>, start: BatchPlace?
+        for search: some LogSearch<Answer>, start: BatchLocation?
     ) -> ColdRead<Answer>.Part {
         ColdRead.Part(
             identity: identity, baseOffset: baseOffset, directory: directory, size: size,
@@ -113,8 +112,8 @@ final class Segment {
     func adopt<Answer>(_ part: ColdRead<Answer>.Part) {
         guard part.identity === identity, part.size == size else { return }
         if file == nil { file = part.file }
-        if maxTimestamp == nil { notedMaxTimestamp = part.maxTimestamp }
-        if notedFirstTimestamp == nil { notedFirstTimestamp = part.firstTimestamp }
+        if maxTimestamp == nil { cachedMaxTimestamp = part.maxTimestamp }
+        if cachedFirstTimestamp == nil { cachedFirstTimestamp = part.firstTimestamp }
         // A rebuilt index replaces one that may be wrong.
         guard let (index, isNew) = part.index, isNew || self.index == nil else { return }
         self.index = index
@@ -127,18 +126,18 @@ final class Segment {
     func release() {
         // An unsynced file stays open, because a new descriptor may miss its writeback errors.
         if isDurable { file = nil }
-        notedMaxTimestamp = maxTimestamp
+        cachedMaxTimestamp = maxTimestamp
         index = nil
     }
 
     // MARK: Times
 
     /// The largest timestamp, -1 for none; `nil` if not loaded.
-    var maxTimestamp: Int64? { index?.maxTimestamp ?? notedMaxTimestamp }
+    var maxTimestamp: Int64? { index?.maxTimestamp ?? cachedMaxTimestamp }
 
     /// Caches the largest timestamp, as read through a copy of this segment.
-    func note(maxTimestamp: Int64) {
-        notedMaxTimestamp = maxTimestamp
+    func cache(maxTimestamp: Int64) {
+        cachedMaxTimestamp = maxTimestamp
     }
 
     /// Reads the largest timestamp without caching anything.
@@ -151,12 +150,12 @@ final class Segment {
     /// The largest timestamp of the first batch; `nil` if there is none, or it can't be read now.
     var firstTimestamp: Int64? {
         guard size > 0 else { return nil }
-        if let notedFirstTimestamp { return notedFirstTimestamp }
+        if let cachedFirstTimestamp { return cachedFirstTimestamp }
         guard var scanner = try? scanner(from: start, checksCRC: false, window: 4_096),
             case .batch(let header, _)? = try? scanner.next()
         else { return nil }
-        notedFirstTimestamp = header.maxTimestamp
-        return notedFirstTimestamp
+        cachedFirstTimestamp = header.maxTimestamp
+        return cachedFirstTimestamp
     }
 
     /// The size of the entries of the larger index file.
@@ -166,8 +165,8 @@ final class Segment {
 
     /// Clears the cached timestamps, which may describe removed batches.
     private func forgetTimes() {
-        notedMaxTimestamp = nil
-        notedFirstTimestamp = nil
+        cachedMaxTimestamp = nil
+        cachedFirstTimestamp = nil
     }
 
     // MARK: Writing
@@ -177,7 +176,7 @@ final class Segment {
     /// - Throws: `LogError.io`, or `offline` if the write could not be rolled back.
     func append(
         _ bytes: UnsafeRawBufferPointer, headers: ArraySlice<RecordBatchHeader>,
-        fillsAheadFrom: Int? = nil
+        zeroFillThreshold: Int? = nil
     ) throws(LogError) {
         _ = try loadIndex()
         let file = try io { () throws(FileError) in try open() }
@@ -187,7 +186,7 @@ final class Segment {
         } catch let failure {
             reserved = 0
             zeroedEnd = 0
-            wasCutBack = true
+            hasUnsyncedRollback = true
             do throws(FileError) {
                 try file.truncate(to: size)
             } catch {
@@ -195,20 +194,20 @@ final class Segment {
             }
             throw .io(failure)
         }
-        if size == 0 { notedFirstTimestamp = headers.first?.maxTimestamp }
+        if size == 0 { cachedFirstTimestamp = headers.first?.maxTimestamp }
         for header in headers {
             index?.add(header, at: size)
             size += header.totalSize
         }
-        if let least = fillsAheadFrom, size >= least { fillAhead(file, after: bytes.count) }
+        if let least = zeroFillThreshold, size >= least { zeroFill(file, after: bytes.count) }
     }
 
     /// Writes zeros after a small append to a mostly synced segment, so that later syncs need not persist a new size.
     ///
     /// The amount grows with the segment, so that many small segments waste no space.
-    private func fillAhead(_ file: any File, after count: Int) {
-        guard size > zeroedEnd, count <= Self.littleToAppend,
-            size - durableSize <= Self.littleUnsynced
+    private func zeroFill(_ file: any File, after count: Int) {
+        guard size > zeroedEnd, count <= Self.maxZeroFillAppend,
+            size - durableSize <= Self.maxZeroFillUnsynced
         else { return }
         let count = min(size / 4, Self.zeros.count)
         // Set even if the write fails, because any part of the zeros may have been written.
@@ -219,8 +218,8 @@ final class Segment {
     }
 
     private static let zeros = [UInt8](repeating: 0, count: 64 << 10)
-    private static let littleToAppend = 16 << 10
-    private static let littleUnsynced = 64 << 10
+    private static let maxZeroFillAppend = 16 << 10
+    private static let maxZeroFillUnsynced = 64 << 10
 
     /// Preallocates disk space for the next appends, which is cheaper in bulk.
     ///
@@ -243,7 +242,7 @@ final class Segment {
     /// Releases the space after the last batch, including any reserved before a crash.
     ///
     /// - Throws: only if zeros remain after the last batch.
-    func giveBackReserve() throws(FileError) {
+    func trim() throws(FileError) {
         do throws(FileError) {
             try open().truncate(to: size)
         } catch {
@@ -251,17 +250,17 @@ final class Segment {
             throw error
         }
         reserved = 0
-        if zeroedEnd > size { isCutUnsynced = true }
+        if zeroedEnd > size { isTrimUnsynced = true }
         zeroedEnd = 0
     }
 
     /// Records that a sync that started after the trim has completed.
-    func cutWasSynced() { isCutUnsynced = false }
+    func markTrimSynced() { isTrimUnsynced = false }
 
     /// Excludes the zeros from `end` on.
     ///
     /// - Parameter isLast: whether this is the active segment, which keeps them for later appends.
-    func leaveOutZeros(from end: Int, isLast: Bool) throws(FileError) {
+    func excludeZeros(from end: Int, isLast: Bool) throws(FileError) {
         if isLast {
             zeroedEnd = size
         } else {
@@ -281,7 +280,7 @@ final class Segment {
     func undo(to mark: (size: Int, index: SegmentIndex.Mark)) throws(FileError) {
         reserved = 0
         zeroedEnd = 0
-        wasCutBack = true
+        hasUnsyncedRollback = true
         // Remove them first: if the segment regrows to the same size, the stale index would be accepted.
         try removeIndexFiles()
         try open().truncate(to: mark.size)
@@ -291,9 +290,9 @@ final class Segment {
     }
 
     /// Makes the rollback of appends durable.
-    func syncCutBack() throws(FileError) {
+    func syncRollback() throws(FileError) {
         try open().sync()
-        wasCutBack = false
+        hasUnsyncedRollback = false
     }
 
     /// Durably truncates the file to `newSize` bytes (S3: truncated data never comes back).
@@ -305,7 +304,7 @@ final class Segment {
             zeroedEnd = 0
             try file.truncate(to: newSize)
             try file.sync()
-            isCutUnsynced = false
+            isTrimUnsynced = false
         }
         // Without an index in memory, the whole segment is scanned again.
         var index = self.index ?? SegmentIndex(baseOffset: baseOffset, interval: interval)
@@ -348,7 +347,7 @@ final class Segment {
             loaded = stored
             writtenIndexSize = size
         } else {
-            loaded = try remakeIndex()
+            loaded = try rebuildIndex()
         }
         index = loaded
         return loaded
@@ -356,7 +355,7 @@ final class Segment {
 
     /// Rebuilds the index from the batches.
     @discardableResult
-    func remakeIndex() throws(LogError) -> SegmentIndex {
+    func rebuildIndex() throws(LogError) -> SegmentIndex {
         let made = try walk(SegmentIndex(baseOffset: baseOffset, interval: interval))
         index = made
         isIndexNew = true
@@ -371,7 +370,7 @@ final class Segment {
     }
 
     /// Whether the index files are valid for the segment's current size.
-    var hasFittingIndexFiles: Bool { storedIndex() != nil }
+    var hasValidIndexFiles: Bool { storedIndex() != nil }
 
     /// Returns the index from its files, if they are valid.
     private func storedIndex() -> SegmentIndex? {
@@ -386,12 +385,12 @@ final class Segment {
     /// Extends `index` with the batches that follow its last entry.
     private func walk(_ index: SegmentIndex) throws(LogError) -> SegmentIndex {
         var index = index
-        var scanner = try scanner(from: index.lastPlace, checksCRC: false)
+        var scanner = try scanner(from: index.lastLocation, checksCRC: false)
         while true {
             switch try io({ () throws(FileError) in try scanner.next() }) {
             case .batch(let header, let position): index.add(header, at: position)
             case .end: return index
-            case .flaw(let error, let position):
+            case .invalid(let error, let position):
                 throw .corruptBatch(segment: path, position: position, error)
             }
         }
@@ -403,11 +402,11 @@ final class Segment {
     ///   - epochs: the epochs to validate batches against.
     ///   - window: the bytes to read at a time; the default suits a long scan.
     func scanner(
-        from place: BatchPlace, epochs: EpochCache? = nil, checksCRC: Bool, window: Int? = nil
+        from location: BatchLocation, epochs: EpochCache? = nil, checksCRC: Bool, window: Int? = nil
     ) throws(LogError) -> BatchScanner {
         let file = try io { () throws(FileError) in try open() }
         return BatchScanner(
-            file, from: place, to: size, epochs: epochs, checksCRC: checksCRC,
+            file, from: location, to: size, epochs: epochs, checksCRC: checksCRC,
             window: window ?? (checksCRC ? 1 << 20 : 1 << 16))
     }
 

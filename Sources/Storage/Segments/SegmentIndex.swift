@@ -70,18 +70,18 @@ struct SegmentIndex: Equatable {
     }
 
     /// Returns the location from which to scan for the batch with `offset`.
-    func place(for offset: Offset) -> BatchPlace {
+    func location(for offset: Offset) -> BatchLocation {
         let relative = UInt32(clamping: offset - baseOffset)
-        return place(before: offsets.partitioningIndex { $0.relativeOffset > relative })
+        return location(before: offsets.partitioningIndex { $0.relativeOffset > relative })
     }
 
     /// The location from which to scan for the end of the segment.
-    var lastPlace: BatchPlace { place(before: offsets.count) }
+    var lastLocation: BatchLocation { location(before: offsets.count) }
 
-    private func place(before entry: Int) -> BatchPlace {
-        guard entry > 0 else { return BatchPlace(position: 0, known: .baseOffset(baseOffset)) }
+    private func location(before entry: Int) -> BatchLocation {
+        guard entry > 0 else { return BatchLocation(position: 0, known: .baseOffset(baseOffset)) }
         let entry = offsets[entry - 1]
-        return BatchPlace(
+        return BatchLocation(
             position: Int(entry.position),
             known: .lastOffset(baseOffset + Int64(entry.relativeOffset)))
     }
@@ -107,8 +107,8 @@ struct SegmentIndex: Equatable {
     }
 
     /// Drops the entries from `position` on; the caller must add the batches from `lastLocation` up to it again.
-    mutating func rewind(to cut: Int) {
-        let kept = offsets.partitioningIndex { Int($0.position) >= cut }
+    mutating func rewind(to position: Int) {
+        let kept = offsets.partitioningIndex { Int($0.position) >= position }
         offsets.removeLast(offsets.count - kept)
         guard let last = offsets.last else {
             self = SegmentIndex(baseOffset: baseOffset, interval: interval)
@@ -144,10 +144,10 @@ extension SegmentIndex {
             timeBytes.writeInteger(entry.timestamp)
             timeBytes.writeInteger(entry.relativeOffset)
         }
-        return (footed(offsetBytes, size), footed(timeBytes, size))
+        return (addingFooter(offsetBytes, size), addingFooter(timeBytes, size))
     }
 
-    private func footed(_ entries: ByteBuffer, _ segmentSize: Int) -> [UInt8] {
+    private func addingFooter(_ entries: ByteBuffer, _ segmentSize: Int) -> [UInt8] {
         var bytes = entries
         bytes.writeInteger(Self.magic)
         bytes.writeInteger(baseOffset.rawValue)
@@ -168,8 +168,8 @@ extension SegmentIndex {
     ) {
         self.init(baseOffset: baseOffset, interval: 0)
         guard
-            var offsetEntries = unfooted(offsetBytes, segmentSize),
-            var timeEntries = unfooted(timeBytes, segmentSize),
+            var offsetEntries = removingFooter(offsetBytes, segmentSize),
+            var timeEntries = removingFooter(timeBytes, segmentSize),
             offsetEntries.readableBytes % 8 == 0, timeEntries.readableBytes % 12 == 0
         else { return nil }
         offsets.reserveCapacity(offsetEntries.readableBytes / 8)
@@ -193,7 +193,7 @@ extension SegmentIndex {
     }
 
     /// Returns the entries without the footer, if the footer is valid.
-    private mutating func unfooted(_ bytes: [UInt8], _ segmentSize: Int) -> ByteBuffer? {
+    private mutating func removingFooter(_ bytes: [UInt8], _ segmentSize: Int) -> ByteBuffer? {
         guard bytes.count >= Self.footerSize else { return nil }
         let crc = bytes.withUnsafeBytes {
             CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0.dropLast(4)))

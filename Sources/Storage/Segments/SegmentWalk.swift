@@ -13,7 +13,7 @@ struct SegmentWalk {
     private let epochs: EpochCache
     private let checksCRC: Bool
     /// The location of the first batch to check.
-    var start: BatchPlace
+    var start: BatchLocation
     /// The failed read of the epoch scan, if any.
     ///
     /// This pass fails there too, even if the disk would succeed now: the batches of a missed epoch would look like a
@@ -26,7 +26,7 @@ struct SegmentWalk {
     /// The position after the last valid batch.
     private(set) var end = 0
     private(set) var nextOffset: Offset
-    private(set) var flaw: LogError?
+    private(set) var corruption: LogError?
     private(set) var hasProducers = false
 
     init(_ segment: Segment, epochs: EpochCache, checksCRC: Bool) {
@@ -56,15 +56,15 @@ struct SegmentWalk {
         scanner.checksCRCFrom = logStart
         while true {
             if let failedRead, end >= failedRead.position { throw failedRead.error }
-            switch try io({ () throws(FileError) in try scanner.nextTryingTwice() }) {
+            switch try io({ () throws(FileError) in try scanner.nextWithRetry() }) {
             case .end: return
-            case .flaw(let error, let position):
-                flaw = .corruptBatch(segment: segment.path, position: position, error)
+            case .invalid(let error, let position):
+                corruption = .corruptBatch(segment: segment.path, position: position, error)
                 return
             case .batch(let header, let position):
                 // Every leader stamps its epoch. The epoch cache can't reveal this in a log's first batches.
                 guard header.leaderEpoch > .none || header.nextOffset <= logStart else {
-                    flaw = .corruptBatch(
+                    corruption = .corruptBatch(
                         segment: segment.path, position: position,
                         .invalidHeader("it has no leader epoch"))
                     return

@@ -23,9 +23,9 @@ import Testing
     }
 
     @Test func routesServeTheAPIsOfTheirHandlers() {
-        let routes = KafkaRoutes(handlers: [KafkaSignIn.Handler()])
+        let routes = KafkaRoutes(handlers: [KafkaAuthentication.Handler()])
         #expect(routes.methodNames == ["unknown", "SaslHandshake", "SaslAuthenticate"])
         let limit = routes[Kafka.SaslAuthenticate.key]?.options.maxRequestBytes
-        #expect(limit == KafkaSignIn.maxRequestBytes)
+        #expect(limit == KafkaAuthentication.maxRequestBytes)
     }
 }

@@ -14,7 +14,7 @@ import Testing
 /// The order of requests and responses on one connection, and what closes it.
 @Suite struct KafkaConnectionTests {
     /// The calls that have started.
-    private final class Begun: @unchecked Sendable {
+    private final class StartedCalls: @unchecked Sendable {
         // Sendable: confined to one event loop.
         var produces: [KafkaCall<Kafka.Produce>] = []
         var heartbeats: [KafkaCall<Kafka.Heartbeat>] = []
@@ -42,7 +42,7 @@ import Testing
         }
     }
 
-    private let begun = Begun()
+    private let started = StartedCalls()
     private let reads = Reads()
     private let memory: MemoryBudget
     private let channel = EmbeddedChannel()
@@ -50,14 +50,14 @@ import Testing
 
     init() throws {
         var routes = KafkaRoutes(handlers: [KafkaVersions()])
-        routes.serve(Kafka.Produce.self, 3...12, .init(isPipelined: true)) { [begun] _, call in
-            call.exchange.onCancel = { begun.cancelled += 1 }
-            begun.produces.append(call)
+        routes.serve(Kafka.Produce.self, 3...12, .init(isPipelined: true)) { [started] _, call in
+            call.exchange.onCancel = { started.cancelled += 1 }
+            started.produces.append(call)
         }
-        routes.serve(Kafka.Heartbeat.self, 0...4) { [begun] _, call in
-            begun.heartbeats.append(call)
+        routes.serve(Kafka.Heartbeat.self, 0...4) { [started] _, call in
+            started.heartbeats.append(call)
         }
-        let door = KafkaDoor(
+        let door = KafkaHandler(
             routes: routes, maxRequestBytes: 1 << 20,
             security: try NodeSecurity(.defaults, logger: Logger(label: "test")),
             logger: Logger(label: "test"))
@@ -91,12 +91,12 @@ import Testing
         for id in ids { try send(Kafka.Produce.self, .init(), version: 9, id: id) }
     }
 
-    private func beat(_ ids: Int32...) throws {
+    private func sendHeartbeats(_ ids: Int32...) throws {
         for id in ids { try send(Kafka.Heartbeat.self, .init(), version: 4, id: id) }
     }
 
     /// Returns the correlation ids of the responses sent since the last call.
-    private func answered() throws -> [Int32] {
+    private func respondedIDs() throws -> [Int32] {
         var ids: [Int32] = []
         while let piece = try channel.readOutbound(as: ByteBuffer.self) {
             if piece.readableBytes > 0 { ids.append(try #require(piece.getInteger(at: 4))) }
@@ -104,50 +104,50 @@ import Testing
         return ids
     }
 
-    @Test func answersLeaveInTheOrderOfTheRequests() throws {
+    @Test func responsesAreSentInRequestOrder() throws {
         try produce(1, 2, 3)
-        #expect(begun.produces.count == 3)
-        begun.produces[2].respond(.init())
-        begun.produces[1].respond(.init())
-        #expect(try answered() == [])
-        begun.produces[0].respond(.init())
-        #expect(try answered() == [1, 2, 3])
-        begun.produces[0].respond(.init())
-        #expect(try answered() == [], "only the first response counts")
+        #expect(started.produces.count == 3)
+        started.produces[2].respond(.init())
+        started.produces[1].respond(.init())
+        #expect(try respondedIDs() == [])
+        started.produces[0].respond(.init())
+        #expect(try respondedIDs() == [1, 2, 3])
+        started.produces[0].respond(.init())
+        #expect(try respondedIDs() == [], "only the first response counts")
         #expect(heldBytes == 0)
     }
 
-    @Test func onlyProduceRequestsBeginBeforeEarlierOnesAreAnswered() throws {
+    @Test func onlyProduceRequestsArePipelined() throws {
         try produce(1)
-        try beat(2, 3)
+        try sendHeartbeats(2, 3)
         try produce(4, 5)
-        #expect(begun.produces.count == 1 && begun.heartbeats.isEmpty)
-        begun.produces[0].respond(.init())
-        #expect(begun.heartbeats.count == 1)
-        begun.heartbeats[0].respond(.init())
-        #expect(begun.heartbeats.count == 2 && begun.produces.count == 1)
-        begun.heartbeats[1].respond(.init())
-        #expect(begun.produces.count == 3)
-        #expect(try answered() == [1, 2, 3])
+        #expect(started.produces.count == 1 && started.heartbeats.isEmpty)
+        started.produces[0].respond(.init())
+        #expect(started.heartbeats.count == 1)
+        started.heartbeats[0].respond(.init())
+        #expect(started.heartbeats.count == 2 && started.produces.count == 1)
+        started.heartbeats[1].respond(.init())
+        #expect(started.produces.count == 3)
+        #expect(try respondedIDs() == [1, 2, 3])
     }
 
     @Test func noProduceRequestOvertakesOneThatStartsInBatches() throws {
         try produce(1)
-        begun.produces[0].exchange.blocksPipeline = true
+        started.produces[0].exchange.blocksPipeline = true
         try produce(2)
-        #expect(begun.produces.count == 1)
-        begun.produces[0].respond(.init())
-        #expect(begun.produces.count == 2)
+        #expect(started.produces.count == 1)
+        started.produces[0].respond(.init())
+        #expect(started.produces.count == 2)
     }
 
-    @Test func aRequestWithoutAnAnswerHoldsUpNoOther() throws {
+    @Test func aRequestWithoutAResponseBlocksNoOther() throws {
         try produce(1, 2)
-        begun.produces[0].endWithoutResponse()
-        begun.produces[1].respond(.init())
-        #expect(try answered() == [2])
+        started.produces[0].endWithoutResponse()
+        started.produces[1].respond(.init())
+        #expect(try respondedIDs() == [2])
     }
 
-    @Test func aClientWithNewerQuestionsAboutVersionsIsToldWhichAreKnown() throws {
+    @Test func aNewerApiVersionsRequestGetsTheSupportedVersions() throws {
         var frame = ByteBuffer(integer: 18 as Int16)
         frame.writeInteger(99 as Int16)
         frame.writeInteger(7 as Int32)
@@ -165,7 +165,7 @@ import Testing
         #expect(channel.isActive)
     }
 
-    @Test func whatIsServedIsTold() throws {
+    @Test func apiVersionsListsTheSupportedAPIs() throws {
         try send(Kafka.ApiVersions.self, .init(), version: 3, id: 1)
         let answer = try #require(try channel.readOutbound(as: ByteBuffer.self))
         let response = try Kafka.ApiVersions.response(
@@ -180,7 +180,9 @@ import Testing
     }
 
     @Test(arguments: [(0, 2), (0, 13), (77, 0)] as [(Int16, Int16)])
-    func whatNobodyServesEndsTheConnectionAfterEarlierAnswers(key: Int16, version: Int16) throws {
+    func anUnsupportedRequestClosesTheConnectionAfterEarlierResponses(key: Int16, version: Int16)
+        throws
+    {
         try produce(1)
         var frame = ByteBuffer(integer: 10 as Int32)
         frame.writeInteger(key)
@@ -190,72 +192,72 @@ import Testing
         try channel.writeInbound(frame)
         try produce(3)
         #expect(channel.isActive)
-        begun.produces[0].respond(.init())
-        #expect(try answered() == [1])
-        #expect(!channel.isActive && begun.produces.count == 1 && heldBytes == 0)
+        started.produces[0].respond(.init())
+        #expect(try respondedIDs() == [1])
+        #expect(!channel.isActive && started.produces.count == 1 && heldBytes == 0)
     }
 
-    @Test func aRequestThatMakesNoSenseEndsTheConnection() throws {
+    @Test func aMalformedRequestClosesTheConnection() throws {
         var frame = ByteBuffer(integer: 12 as Int32)
         for field in [0, 3] as [Int16] { frame.writeInteger(field) }
         frame.writeInteger(2 as Int32)
         // No client id, and then a string that is longer than the request.
         for field in [-1, 500] as [Int16] { frame.writeInteger(field) }
         try channel.writeInbound(frame)
-        #expect(!channel.isActive && begun.produces.isEmpty)
+        #expect(!channel.isActive && started.produces.isEmpty)
     }
 
-    @Test func aClientThatIsGoneWaitsForNothing() throws {
+    @Test func aDisconnectCancelsPendingRequests() throws {
         try produce(1, 2)
-        try beat(3)
+        try sendHeartbeats(3)
         try channel.writeInbound(ByteBuffer(bytes: [0, 0, 0, 99, 0, 0, 1]))
         #expect(heldBytes > 0)
         channel.close(promise: nil)
         channel.embeddedEventLoop.run()
-        #expect(begun.cancelled == 2 && heldBytes == 0)
-        begun.produces[0].respond(.init())
+        #expect(started.cancelled == 2 && heldBytes == 0)
+        started.produces[0].respond(.init())
     }
 
-    @Test func aBrokerThatStopsAnswersWhatHasBegun() throws {
+    @Test func aGracefulShutdownCompletesStartedRequests() throws {
         try produce(1, 2)
-        try beat(3)
+        try sendHeartbeats(3)
         #expect(connection.isBusy)
         connection.shutDownGracefully()
         try produce(4)
-        begun.produces[0].respond(.init())
+        started.produces[0].respond(.init())
         #expect(channel.isActive)
-        begun.produces[1].respond(.init())
-        #expect(try answered() == [1, 2])
-        #expect(!channel.isActive && begun.heartbeats.isEmpty && heldBytes == 0)
+        started.produces[1].respond(.init())
+        #expect(try respondedIDs() == [1, 2])
+        #expect(!channel.isActive && started.heartbeats.isEmpty && heldBytes == 0)
     }
 
-    @Test func aClientThatDoesNotTakeTheLastAnswersIsNotKeptForEver() throws {
+    @Test func aClientThatDoesNotReadTheLastResponsesIsDisconnected() throws {
         reads.stuck = []
         try send(Kafka.Heartbeat.self, .init(), version: 4, id: 1)
-        begun.heartbeats[0].hangUp(because: "of this test")
+        started.heartbeats[0].disconnect(reason: "of this test")
         #expect(channel.isActive)
         connection.shutDownGracefully()
         #expect(!channel.isActive)
         for promise in reads.stuck ?? [] { promise.fail(ChannelError.ioOnClosedChannel) }
     }
 
-    @Test func aClientThatSendsAheadIsNotReadFurther() throws {
-        for id in 0..<99 as Range<Int32> { try beat(id) }
+    @Test func readingPausesWhenTooManyRequestsAreQueued() throws {
+        for id in 0..<99 as Range<Int32> { try sendHeartbeats(id) }
         let before = reads.count
         channel.read()
         #expect(reads.count == before + 1)
-        try beat(99)
+        try sendHeartbeats(99)
         channel.read()
         #expect(reads.count == before + 1)
-        begun.heartbeats[0].respond(.init())
+        started.heartbeats[0].respond(.init())
         #expect(reads.count == before + 2)
     }
 
     /// Another connection that holds `bytes`.
     private func other(holding bytes: Int) -> MemoryAccount {
         var caller = ServiceCallTests.caller
-        caller.connection = ObjectIdentifier(begun)
-        let account = memory.openAccount(for: caller) { [begun] in begun.evicted += 1 }
+        caller.connection = ObjectIdentifier(started)
+        let account = memory.openAccount(for: caller) { [started] in started.evicted += 1 }
         account.authenticate()
         account.take(bytes)
         return account
@@ -278,14 +280,14 @@ import Testing
         let before = reads.count
         channel.read()
         channel.embeddedEventLoop.advanceTime(by: .seconds(20))
-        #expect(begun.produces.count == 1 && reads.count == before && begun.evicted == 0)
+        #expect(started.produces.count == 1 && reads.count == before && started.evicted == 0)
         other.close()
         channel.embeddedEventLoop.run()
         #expect(reads.count == before + 1)
         try channel.writeInbound(large)
-        try #require(begun.produces.count == 2)
-        for produce in begun.produces { produce.respond(.init()) }
-        #expect(try answered() == [1, 2])
+        try #require(started.produces.count == 2)
+        for produce in started.produces { produce.respond(.init()) }
+        #expect(try respondedIDs() == [1, 2])
         #expect(heldBytes == 0)
     }
 
@@ -294,17 +296,17 @@ import Testing
         try channel.writeInbound(ByteBuffer(bytes: [0, 4, 0, 0, 0, 0]))
         #expect(heldBytes == 400_000)
         channel.embeddedEventLoop.advanceTime(by: .seconds(5))
-        #expect(begun.evicted == 1 && channel.isActive)
+        #expect(started.evicted == 1 && channel.isActive)
         #expect(heldBytes == (4 << 16) + 1_024)
         other.close()
     }
 
-    @Test func whatIsChargedCountsUntilTheResponse() throws {
+    @Test func chargedMemoryIsHeldUntilTheResponse() throws {
         try produce(1)
-        let exchange = begun.produces[0].exchange
+        let exchange = started.produces[0].exchange
         let (fits, isTooMuch) = (exchange.charge(500_000), !exchange.charge(1 << 20))
         #expect(fits && isTooMuch && heldBytes > 500_000)
-        begun.produces[0].respond(.init())
+        started.produces[0].respond(.init())
         #expect(heldBytes == 0)
     }
 }

@@ -37,7 +37,7 @@ import Testing
         _ client: inout Connection
     ) async throws -> Kafka.Produce.Response.Topic.Partition {
         let request = produceRequest(values, partition: partition, acks: acks)
-        let response = try await client.ask(Kafka.Produce.self, request, version: version)
+        let response = try await client.roundTrip(Kafka.Produce.self, request, version: version)
         return try #require(response.topics.first?.partitions.first)
     }
 
@@ -81,7 +81,7 @@ import Testing
         }
     }
 
-    @Test func whatIsWrittenIsReadInEveryVersion() async throws {
+    @Test func producedRecordsAreFetchedInEveryVersion() async throws {
         try await withTopic { client, id in
             var written = ["0"]
             for version in 3...12 as ClosedRange<Int16> {
@@ -90,7 +90,7 @@ import Testing
                 written.append("v\(version)")
             }
             for version in 4...17 as ClosedRange<Int16> {
-                let response = try await client.ask(
+                let response = try await client.roundTrip(
                     Kafka.Fetch.self, fetchRequest(id, from: [0]), version: version)
                 #expect(response.sessionID == 0 && response.error == nil)
                 let partition = try #require(response.topics.first?.partitions.first)
@@ -118,10 +118,10 @@ import Testing
         }
     }
 
-    @Test func whereNothingIsThereTheAnswerIsEmptyWhenTheTimeIsUp() async throws {
+    @Test func aFetchWithoutRecordsReturnsEmptyAfterMaxWait() async throws {
         try await withTopic { client, id in
             for offsets in [[1], [1, 1, 1]] as [[Int64]] {
-                let response = try await client.ask(
+                let response = try await client.roundTrip(
                     Kafka.Fetch.self, fetchRequest(id, from: offsets, wait: 50))
                 let partitions = try #require(response.topics.first?.partitions)
                 #expect(partitions.count == offsets.count)
@@ -130,7 +130,7 @@ import Testing
         }
     }
 
-    @Test func theFirstBatchAlwaysGoesOutAndTheOthersWhileThereIsRoom() async throws {
+    @Test func theFirstBatchIsAlwaysSentAndOthersOnlyIfTheyFit() async throws {
         try await withTopic { client, id in
             for partition in 0..<3 as Range<Int32> {
                 let value = String(repeating: "x", count: 3000)
@@ -141,7 +141,7 @@ import Testing
                 (6500, [true, true, false]),
                 (10_000, [true, true, true]),
             ] as [(Int32, [Bool])] {
-                let response = try await client.ask(
+                let response = try await client.roundTrip(
                     Kafka.Fetch.self, fetchRequest(id, from: [1, 1, 1], maxBytes: maxBytes))
                 let partitions = try #require(response.topics.first?.partitions)
                 #expect(partitions.map { $0.records?.readableBytes ?? 0 > 0 } == expected)
@@ -150,12 +150,12 @@ import Testing
         }
     }
 
-    @Test func errorsAreToldForEachPartition() async throws {
+    @Test func errorsAreReportedPerPartition() async throws {
         try await withTopic { client, id in
-            let beyond = try await client.ask(
+            let beyond = try await client.roundTrip(
                 Kafka.Fetch.self, fetchRequest(id, from: [0, 9], wait: 60_000))
             #expect(beyond.topics.first?.partitions.map(\.error) == [nil, .offsetOutOfRange])
-            let deleted = try await client.ask(
+            let deleted = try await client.roundTrip(
                 Kafka.Fetch.self, fetchRequest(.random(), from: [0, 0], wait: 60_000))
             #expect(
                 deleted.topics.first?.partitions.map(\.error) == [.unknownTopicID, .unknownTopicID])
@@ -166,7 +166,7 @@ import Testing
         }
     }
 
-    @Test func aProducerThatWaitsForNoAnswerGetsNoneButIsCutOffAfterAnError() async throws {
+    @Test func acksZeroGetsNoResponseAndIsDisconnectedAfterAnError() async throws {
         try await withTopic { client, id in
             let request = produceRequest(["quiet"], acks: 0)
             try await client.send(Kafka.Produce.self, request, version: 9)
@@ -187,7 +187,7 @@ import Testing
             func find(
                 _ time: Int64, version: Int16 = 10, _ client: inout Connection
             ) async throws -> [Int64] {
-                let response = try await client.ask(
+                let response = try await client.roundTrip(
                     Kafka.ListOffsets.self,
                     .init(
                         replicaID: -1,
@@ -208,7 +208,7 @@ import Testing
             let early = try await find(-3, version: 6, &client)
             #expect(early == [-1, -1])
 
-            let twice = try await client.ask(
+            let twice = try await client.roundTrip(
                 Kafka.ListOffsets.self,
                 .init(
                     replicaID: -1,
@@ -218,7 +218,7 @@ import Testing
             #expect(
                 twice.topics.first?.partitions.map(\.error) == [.invalidRequest, .invalidRequest])
 
-            let ends = try await client.ask(
+            let ends = try await client.roundTrip(
                 Kafka.OffsetForLeaderEpoch.self,
                 .init(topics: [.init(name: "t", partitions: [.init(leaderEpoch: 0)])]))
             let end = try #require(ends.topics.first?.partitions.first)
@@ -226,24 +226,24 @@ import Testing
         }
     }
 
-    @Test func whoeverAsksAnOldLeaderIsToldWhoLeadsNow() async throws {
+    @Test func aFormerLeaderReturnsTheCurrentLeader() async throws {
         try await ReplicaCluster.run(brokers: [1, 2]) { cluster in
             let id = try cluster.createTopic("t", replicas: [2, 1])
             _ = try await cluster.produce(["0"], to: "t", at: 2)
             let port = Int32(try cluster.port(2))
             try await KafkaTestClient.with(port: try cluster.port(1)) { client in
-                let produced = try await client.ask(
+                let produced = try await client.roundTrip(
                     Kafka.Produce.self, produceRequest(["x"], acks: -1), version: 12)
                 #expect(produced.topics.first?.partitions.first?.error == .notLeaderOrFollower)
                 #expect(produced.topics.first?.partitions.first?.currentLeader.leaderID == 2)
                 #expect(produced.nodeEndpoints.map(\.port) == [port])
-                let fetched = try await client.ask(
+                let fetched = try await client.roundTrip(
                     Kafka.Fetch.self, fetchRequest(id, from: [0], wait: 60_000))
                 #expect(fetched.topics.first?.partitions.first?.error == .notLeaderOrFollower)
                 #expect(fetched.topics.first?.partitions.first?.currentLeader.leaderID == 2)
                 #expect(fetched.nodeEndpoints.map(\.port) == [port])
                 // A version without addresses names no leader, as in Kafka.
-                let old = try await client.ask(
+                let old = try await client.roundTrip(
                     Kafka.Fetch.self,
                     .init(topics: [.init(name: "t", partitions: [.init(partition: 0)])]),
                     version: 12)
@@ -253,7 +253,7 @@ import Testing
         }
     }
 
-    @Test func aClientThatTellsItsRackIsSentToAReplicaThereAndServed() async throws {
+    @Test func aClientWithARackFetchesFromAReplicaInThatRack() async throws {
         try await ReplicaCluster.run(brokers: [1, 2]) { cluster in
             let id = try cluster.createTopic("t", replicas: [1, 2])
             _ = try await cluster.produce(["0"], to: "t", at: 1)
@@ -262,7 +262,7 @@ import Testing
             try await KafkaTestClient.with(port: try cluster.port(1)) { client in
                 // A leader suggests only followers that have fetched recently.
                 try await cluster.eventually("a replica is named") {
-                    let response = try await client.ask(Kafka.Fetch.self, request)
+                    let response = try await client.roundTrip(Kafka.Fetch.self, request)
                     let answer = try #require(response.topics.first?.partitions.first)
                     guard answer.preferredReadReplica >= 0 else { return false }
                     #expect(answer.error == nil && answer.preferredReadReplica == 2)
@@ -271,7 +271,7 @@ import Testing
                 }
             }
             try await KafkaTestClient.with(port: try cluster.port(2)) { client in
-                let response = try await client.ask(Kafka.Fetch.self, request)
+                let response = try await client.roundTrip(Kafka.Fetch.self, request)
                 #expect(try values(response.topics.first?.partitions.first?.records) == ["0"])
             }
         }
@@ -283,14 +283,14 @@ import Testing
             var found: Set<Int32> = []
             for broker in [1, 2] as [NodeID] {
                 try await KafkaTestClient.with(port: try cluster.port(broker)) { client in
-                    let old = try await client.ask(
+                    let old = try await client.roundTrip(
                         Kafka.FindCoordinator.self, .init(key: "g"), version: 2)
-                    let new = try await client.ask(
+                    let new = try await client.roundTrip(
                         Kafka.FindCoordinator.self, .init(coordinatorKeys: ["g", "h"]), version: 5)
                     #expect(old.error == nil && new.coordinators.map(\.error) == [nil, nil])
                     #expect(new.coordinators.first?.nodeID == old.nodeID)
                     found.insert(old.nodeID)
-                    let refused = try await client.ask(
+                    let refused = try await client.roundTrip(
                         Kafka.FindCoordinator.self, .init(keyType: 2, coordinatorKeys: ["t"]),
                         version: 6)
                     #expect(refused.coordinators.map(\.error) == [.invalidRequest])
@@ -300,16 +300,16 @@ import Testing
         }
     }
 
-    @Test func oneSearchIsEnoughForAllGroupsOfAPartition() {
+    @Test func oneLookupServesAllGroupsOfAPartition() {
         let keys = (0..<1_000).map { "g\($0)" }
-        let many = CoordinatorSearches(for: keys, partitionCount: 50)
+        let many = CoordinatorLookups(for: keys, partitionCount: 50)
         #expect(many.groups.count == 50)
         let found = many.groups.map { Result<Int32, Failure>.success(partition(of: $0)) }
         for key in keys {
             let result = try? many.result(for: key, in: found).get()
             #expect(result == partition(of: key))
         }
-        let early = CoordinatorSearches(for: keys, partitionCount: 0)
+        let early = CoordinatorLookups(for: keys, partitionCount: 0)
         #expect(early.groups == ["g0"])
         let first = try? early.result(for: "g0", in: [.success(1)]).get()
         let other = try? early.result(for: "g1", in: [.success(1)]).get()

@@ -60,15 +60,15 @@ import Testing
     }
 
     @Test(arguments: [7, 12, 13, 17] as [Int16])
-    func aSessionHearsOnlyOfPartitionsWithNews(version: Int16) async throws {
+    func anIncrementalFetchReturnsOnlyChangedPartitions(version: Int16) async throws {
         try await withTopic { cluster, client, id in
-            let first = try await client.ask(
+            let first = try await client.roundTrip(
                 Kafka.Fetch.self, request(id, [0: 1, 1: 0, 2: 1], epoch: 0), version: version)
             let session = first.sessionID
             #expect(session > 0)
             #expect(try values(first) == [0: [], 1: ["0"], 2: []])
 
-            let second = try await client.ask(
+            let second = try await client.roundTrip(
                 Kafka.Fetch.self, request(id, [1: 1], session: session, epoch: 1), version: version)
             #expect(try values(second) == [:] && second.sessionID == session)
 
@@ -82,7 +82,7 @@ import Testing
 
             // Records are returned again if the offset has not advanced, unless the partition is forgotten.
             _ = try await cluster.produce(["more"], to: "t", partition: 0, at: 1)
-            let fourth = try await client.ask(
+            let fourth = try await client.roundTrip(
                 Kafka.Fetch.self,
                 request(id, session: session, epoch: 3, wait: 60_000, forgotten: [0]),
                 version: version)
@@ -90,33 +90,33 @@ import Testing
         }
     }
 
-    @Test func whoeverIsOutOfStepBeginsASessionAnew() async throws {
+    @Test func aSessionMismatchRequiresANewSession() async throws {
         try await withTopic { _, client, id in
-            let unknown = try await client.ask(
+            let unknown = try await client.roundTrip(
                 Kafka.Fetch.self, request(id, session: 5, epoch: 1))
             #expect(unknown.error == .fetchSessionIDNotFound && unknown.topics.isEmpty)
-            let first = try await client.ask(Kafka.Fetch.self, request(id, [0: 1], epoch: 0))
-            let skipped = try await client.ask(
+            let first = try await client.roundTrip(Kafka.Fetch.self, request(id, [0: 1], epoch: 0))
+            let skipped = try await client.roundTrip(
                 Kafka.Fetch.self, request(id, session: first.sessionID, epoch: 2))
             #expect(skipped.error == .invalidFetchSessionEpoch)
-            let named = try await client.ask(
+            let named = try await client.roundTrip(
                 Kafka.Fetch.self, request(id, session: first.sessionID, epoch: 1), version: 12)
             #expect(named.error == .fetchSessionTopicIDError)
-            let next = try await client.ask(
+            let next = try await client.roundTrip(
                 Kafka.Fetch.self, request(id, session: first.sessionID, epoch: 1))
             #expect(next.error == nil && next.sessionID == first.sessionID)
             // A session ends when its last partition is removed.
-            let last = try await client.ask(
+            let last = try await client.roundTrip(
                 Kafka.Fetch.self,
                 request(id, session: first.sessionID, epoch: 2, wait: 60_000, forgotten: [0]))
             #expect(last.error == nil && last.sessionID == 0)
         }
     }
 
-    @Test func whoeverNamesAllPartitionsEachTimeHearsOfAll() async throws {
+    @Test func aFullFetchReturnsAllPartitions() async throws {
         try await withTopic { cluster, client, id in
             for _ in 0..<3 {
-                let response = try await client.ask(
+                let response = try await client.roundTrip(
                     Kafka.Fetch.self, request(id, [0: 1, 1: 1, 2: 1], wait: 20))
                 #expect(response.sessionID == 0)
                 let partitions = response.topics.flatMap(\.partitions)
@@ -124,21 +124,21 @@ import Testing
                 #expect(partitions.map(\.highWatermark) == [1, 1, 1])
             }
             _ = try await cluster.produce(["news"], to: "t", partition: 1, at: 1)
-            let response = try await client.ask(
+            let response = try await client.roundTrip(
                 Kafka.Fetch.self, request(id, [0: 1, 1: 1, 2: 1], wait: 60_000))
             #expect(try values(response) == [0: [], 1: ["news"], 2: []])
         }
     }
 
-    @Test func whatIsThereWhenTheTimeIsUpIsGivenThoughItIsNotEnough() async throws {
+    @Test func lessThanMinBytesIsReturnedAfterMaxWait() async throws {
         try await withTopic { _, client, id in
-            let response = try await client.ask(
+            let response = try await client.roundTrip(
                 Kafka.Fetch.self, request(id, [0: 0, 1: 1, 2: 0], wait: 50, minBytes: 1 << 20))
             #expect(try values(response) == [0: ["0"], 1: [], 2: ["0"]])
         }
     }
 
-    @Test func aSessionThatWaitsHearsThatAnotherBrokerLeads() async throws {
+    @Test func aWaitingFetchReportsALeaderChange() async throws {
         try await ReplicaCluster.run(brokers: [1, 2]) { cluster in
             // The first broker leads the partitions 0 and 2.
             let id = try cluster.createTopic("t", replicas: [1, 2], partitions: 3)
@@ -146,7 +146,7 @@ import Testing
                 _ = try await cluster.produce(["0"], to: "t", partition: partition, at: 1)
             }
             try await KafkaTestClient.with(port: try cluster.port(1)) { client in
-                let first = try await client.ask(
+                let first = try await client.roundTrip(
                     Kafka.Fetch.self, request(id, [0: 1, 2: 1], epoch: 0))
                 #expect(try values(first) == [0: [], 2: []])
                 try await client.send(
@@ -162,7 +162,7 @@ import Testing
         }
     }
 
-    @Test func connectionsKeepNoMorePartitionsThanThereIsRoomFor() throws {
+    @Test func sessionsAreLimitedByTheirMemoryPool() throws {
         var limits = MemoryLimits()
         limits.requests = 4 * 100_000
         let memory = MemoryBudget(limits)

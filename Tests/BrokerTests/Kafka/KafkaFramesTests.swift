@@ -15,7 +15,7 @@ import Testing
         return frame
     }
 
-    @Test func requestsAreCutOutWhereverTheyAreTorn() throws {
+    @Test func requestsAreReassembledFromAnySplit() throws {
         let requests = [frame(0, size: 70), frame(1, size: 10)]
         let expected = requests.compactMap { $0.getSlice(at: 4, length: $0.readableBytes - 4) }
         var whole = ByteBuffer()
@@ -36,7 +36,7 @@ import Testing
 
     @Test(
         arguments: [(0, 1001), (1, 21), (9, 1 << 30), (0, 9), (0, 0), (0, -5)] as [(Int16, Int32)])
-    func aRequestThatIsTooLargeOrTooSmallIsRefusedBeforeItComes(key: Int16, size: Int32) {
+    func anInvalidSizeIsRejectedBeforeTheBodyArrives(key: Int16, size: Int32) {
         var frames = frames
         var start = ByteBuffer(integer: size)
         start.writeInteger(key)

@@ -45,7 +45,7 @@ import Testing
         _ client: inout Connection
     ) async throws -> Kafka.JoinGroup.Response {
         let request = joinRequest(group, member: member, instance: instance)
-        let answer = try await client.ask(Kafka.JoinGroup.self, request, version: version)
+        let answer = try await client.roundTrip(Kafka.JoinGroup.self, request, version: version)
         guard answer.error == .memberIDRequired else { return answer }
         #expect(version >= 4 && member == "" && instance == nil)
         return try await join(group, member: answer.memberID, version: version, &client)
@@ -55,7 +55,7 @@ import Testing
         _ group: String, _ joined: Kafka.JoinGroup.Response, assigning: [String: [UInt8]] = [:],
         version: Int16 = 5, _ client: inout Connection
     ) async throws -> Kafka.SyncGroup.Response {
-        try await client.ask(
+        try await client.roundTrip(
             Kafka.SyncGroup.self,
             .init(
                 groupID: group, generationID: joined.generationID, memberID: joined.memberID,
@@ -65,11 +65,11 @@ import Testing
                 }), version: version)
     }
 
-    private func beat(
+    private func sendHeartbeat(
         _ group: String, _ joined: Kafka.JoinGroup.Response, version: Int16 = 4,
         _ client: inout Connection
     ) async throws -> ErrorCode? {
-        try await client.ask(
+        try await client.roundTrip(
             Kafka.Heartbeat.self,
             .init(
                 groupID: group, generationID: joined.generationID, memberID: joined.memberID),
@@ -81,7 +81,7 @@ import Testing
         _ offset: Int64, in group: String, member: String = "", epoch: Int32 = -1,
         topic: (name: String, id: TopicID), version: Int16 = 9, _ client: inout Connection
     ) async throws -> ErrorCode? {
-        let answer = try await client.ask(
+        let answer = try await client.roundTrip(
             Kafka.OffsetCommit.self,
             .init(
                 groupID: group, memberEpoch: epoch, memberID: member,
@@ -120,32 +120,33 @@ import Testing
             group, joined, assigning: [joined.memberID: [1, 2, 3]], version: min(version, 5),
             &client)
         #expect(synced.error == nil && synced.assignment == ByteBuffer(bytes: [1, 2, 3]))
-        #expect(try await beat(group, joined, version: min(version, 4), &client) == nil)
-        let left = try await client.ask(
+        #expect(try await sendHeartbeat(group, joined, version: min(version, 4), &client) == nil)
+        let left = try await client.roundTrip(
             Kafka.LeaveGroup.self,
             .init(
                 groupID: group, memberID: joined.memberID,
                 members: [.init(memberID: joined.memberID)]), version: min(version, 5))
         #expect(left.error == nil && left.members.allSatisfy { $0.error == nil })
         #expect(
-            try await beat(group, joined, version: min(version, 4), &client) == .unknownMemberID)
+            try await sendHeartbeat(group, joined, version: min(version, 4), &client)
+                == .unknownMemberID)
     }
 
-    @Test func aSecondMemberHasTheFirstOneJoinAgain() async throws {
+    @Test func aSecondMemberTriggersARebalance() async throws {
         try await withCoordinator { _, _, one, _ in
             let topic = (name: "t", id: TopicID.zero)
             let first = try await join("g", &one)
             _ = try await sync("g", first, assigning: [first.memberID: [1]], &one)
             try await KafkaTestClient.with(port: one.port) { two in
-                let hello = try await two.ask(
+                let hello = try await two.roundTrip(
                     Kafka.JoinGroup.self, joinRequest("g", member: ""), version: 9)
                 #expect(hello.error == .memberIDRequired)
                 try await two.send(
                     Kafka.JoinGroup.self, joinRequest("g", member: hello.memberID), version: 9)
-                while try await beat("g", first, &one) == nil {
+                while try await sendHeartbeat("g", first, &one) == nil {
                     try await Task.sleep(for: .milliseconds(5))
                 }
-                #expect(try await beat("g", first, &one) == .rebalanceInProgress)
+                #expect(try await sendHeartbeat("g", first, &one) == .rebalanceInProgress)
                 // Offsets consumed before the rejoin can be committed, or the records would be read twice.
                 let (member, epoch) = (first.memberID, first.generationID)
                 #expect(
@@ -192,14 +193,14 @@ import Testing
                 return joined
             }
             try await cluster.eventually("the member is in the next generation") {
-                try await beat("g", joined, &client) == .illegalGeneration
+                try await sendHeartbeat("g", joined, &client) == .illegalGeneration
             }
             let again = try await join("g", member: joined.memberID, instance: "pod-1", &client)
             #expect(again.error == nil && again.memberID == joined.memberID)
             // The same pod, restarted.
             let next = try await join("g", instance: "pod-1", version: 8, &client)
             #expect(next.error == nil && next.memberID != joined.memberID)
-            let old = try await client.ask(
+            let old = try await client.roundTrip(
                 Kafka.Heartbeat.self,
                 .init(
                     groupID: "g", generationID: again.generationID, memberID: again.memberID,
@@ -208,7 +209,7 @@ import Testing
         }
     }
 
-    @Test func aMemberIsHeardOfWhileNothingCanBeWritten() async throws {
+    @Test func heartbeatsSucceedWhileTheOffsetsTopicIsUnwritable() async throws {
         try await ReplicaCluster.run(brokers: [1, 2, 3]) { cluster in
             try await cluster.startCoordinators()
             let coordinator = try cluster.coordinator(of: "g")
@@ -217,13 +218,13 @@ import Testing
                 _ = try await sync("g", joined, assigning: [joined.memberID: [1]], &client)
                 // Followers that cannot reach the leader do not rejoin the ISR.
                 for other in [1, 2, 3] as [NodeID] where other != coordinator {
-                    try await cluster.cut(other, coordinator)
+                    try await cluster.block(other, coordinator)
                 }
-                let place = try cluster.place(of: "g")
+                let place = try cluster.offsetsPartition(of: "g")
                 cluster.elect(coordinator, isr: [coordinator], of: place)
                 try await cluster.awaitLeader(coordinator, of: place)
                 try await cluster.eventually("the groups are loaded again") {
-                    try await beat("g", joined, &client) != .coordinatorLoadInProgress
+                    try await sendHeartbeat("g", joined, &client) != .coordinatorLoadInProgress
                 }
                 let (member, epoch) = (joined.memberID, joined.generationID)
                 try await cluster.eventually("commits are refused") {
@@ -231,7 +232,7 @@ import Testing
                         1, in: "g", member: member, epoch: epoch, topic: ("t", .zero), &client)
                         == .coordinatorNotAvailable
                 }
-                #expect(try await beat("g", joined, &client) == nil)
+                #expect(try await sendHeartbeat("g", joined, &client) == nil)
             }
         }
     }
@@ -254,7 +255,7 @@ import Testing
                     #expect(try await fetch(["k"], id, version: reading, &client) == [[-1, -1]])
                 }
             }
-            let all = try await client.ask(
+            let all = try await client.roundTrip(
                 Kafka.OffsetFetch.self, .init(groups: [.init(groupID: "g", topics: nil)]))
             #expect(all.groups.first?.topics.map(\.topicID) == [id])
             #expect(all.groups.first?.topics.first?.partitions.map(\.metadata) == ["m"])
@@ -267,7 +268,7 @@ import Testing
     private func fetch(
         _ groups: [String], _ id: TopicID, version: Int16, _ client: inout Connection
     ) async throws -> [[Int64]] {
-        let answer = try await client.ask(
+        let answer = try await client.roundTrip(
             Kafka.OffsetFetch.self,
             .init(
                 groupID: groups[0], topics: [.init(name: "t", partitions: [0, 1])],
@@ -281,33 +282,33 @@ import Testing
             : answer.groups.flatMap { $0.topics.map { $0.partitions.map(\.offset) } }
     }
 
-    @Test func whoIsNotTheCoordinatorSaysSo() async throws {
+    @Test func otherBrokersRespondWithNotCoordinator() async throws {
         try await withCoordinator { _, id, _, port in
             try await KafkaTestClient.with(port: port) { other in
                 let joined = Kafka.JoinGroup.Response(generationID: 1, memberID: "m")
-                #expect(try await beat("g", joined, &other) == .notCoordinator)
+                #expect(try await sendHeartbeat("g", joined, &other) == .notCoordinator)
                 #expect(try await join("g", &other).error == .notCoordinator)
                 #expect(
                     try await commit(1, in: "g", topic: ("t", id), &other) == .notCoordinator)
-                let left = try await other.ask(
+                let left = try await other.roundTrip(
                     Kafka.LeaveGroup.self,
                     .init(groupID: "g", members: [.init(memberID: "m")]), version: 5)
                 #expect(left.error == .notCoordinator)
-                let read = try await other.ask(
+                let read = try await other.roundTrip(
                     Kafka.OffsetFetch.self, .init(groups: [.init(groupID: "g")]))
                 #expect(read.groups.map(\.error) == [.notCoordinator])
             }
         }
     }
 
-    @Test func membersOfBothDoorsShareATopic() async throws {
+    @Test func kafkaAndGRPCMembersShareATopic() async throws {
         try await withCoordinator { cluster, id, client, _ in
             let caller = try GroupClient(of: cluster, at: 1)
             defer { caller.close() }
             var request = WireJoinGroupRequest()
             request.group = "g"
             request.topics = ["t"]
-            request.releasesAtOnce = true
+            request.revokeImmediately = true
             let stream = try caller.join(request)
             try await cluster.eventually("the first has all") { stream.assigned?.count == 4 }
 
@@ -316,7 +317,7 @@ import Testing
                 rebalanceTimeoutMilliseconds: 30_000, subscribedTopicNames: ["t"], topics: [])
             var assigned: [Int32] = []
             try await cluster.eventually("each has half") {
-                let answer = try await client.ask(Kafka.ConsumerGroupHeartbeat.self, member)
+                let answer = try await client.roundTrip(Kafka.ConsumerGroupHeartbeat.self, member)
                 #expect(answer.error == nil && answer.memberID == "kafka")
                 member.memberEpoch = answer.memberEpoch
                 member.subscribedTopicNames = nil
@@ -338,7 +339,7 @@ import Testing
                         &client) == nil)
             }
             let group = try #require(
-                try await client.ask(
+                try await client.roundTrip(
                     Kafka.ConsumerGroupDescribe.self, .init(groupIDs: ["g"])
                 ).groups.first)
             #expect(group.error == nil && group.groupState == "Stable")
@@ -347,14 +348,14 @@ import Testing
             #expect(own.topics.map(\.topicID) == [id] && own.topics.map(\.name) == ["t"])
             #expect(own.topics.first?.partitions == assigned.sorted())
             // Tools that know only the classic protocol see the same group.
-            let old = try await client.ask(
+            let old = try await client.roundTrip(
                 Kafka.DescribeGroups.self, .init(groupIDs: ["g"]), version: 5)
             #expect(old.groups.first?.members.count == 2)
             let shares = old.groups.first?.members.map(\.memberAssignment.readableBytes) ?? []
             #expect(shares.allSatisfy { $0 > 20 })
 
             member.memberEpoch = -1
-            let left = try await client.ask(Kafka.ConsumerGroupHeartbeat.self, member)
+            let left = try await client.roundTrip(Kafka.ConsumerGroupHeartbeat.self, member)
             #expect(left.error == nil && left.memberEpoch == -1)
             try await cluster.eventually("the first has all again") { stream.assigned?.count == 4 }
             stream.cancel()
@@ -366,7 +367,7 @@ import Testing
             #expect(try await commit(1, in: "i", topic: ("t", id), &client) == nil)
             #expect(try await join("g", &client).error == nil)
             func list(states: [String] = [], types: [String] = []) async throws -> [String] {
-                try await client.ask(
+                try await client.roundTrip(
                     Kafka.ListGroups.self, .init(statesFilter: states, typesFilter: types)
                 ).groups.map { "\($0.groupID) \($0.protocolType) \($0.groupState) \($0.groupType)" }
             }
@@ -375,20 +376,20 @@ import Testing
             #expect(try await list(states: ["completingrebalance"]) == [waiting])
             #expect(try await list(types: ["consumer"]) == [])
 
-            let answer = try await client.ask(
+            let answer = try await client.roundTrip(
                 Kafka.DescribeGroups.self,
                 .init(groupIDs: ["g", "i", "k"], includeAuthorizedOperations: true))
             #expect(answer.groups.map(\.groupState) == ["CompletingRebalance", "Empty", "Dead"])
             #expect(answer.groups.map(\.error) == [nil, nil, .groupIDNotFound])
             #expect(answer.groups.first?.members.first?.clientID == "test")
             #expect(answer.groups.first?.protocolData == "range")
-            let newer = try await client.ask(
+            let newer = try await client.roundTrip(
                 Kafka.ConsumerGroupDescribe.self, .init(groupIDs: ["g"]))
             #expect(newer.groups.map(\.error) == [.groupIDNotFound])
 
             let delete = Kafka.DeleteGroups.Request(groupIDs: ["g", "i", "k"])
             #expect(
-                try await client.ask(Kafka.DeleteGroups.self, delete).results.map(\.error)
+                try await client.roundTrip(Kafka.DeleteGroups.self, delete).results.map(\.error)
                     == [.nonEmptyGroup, nil, .groupIDNotFound])
             let forget = Kafka.OffsetDelete.Request(
                 groupID: "g",
@@ -397,8 +398,10 @@ import Testing
                     .init(name: "none", partitions: [.init(partition: 0)]),
                 ])
             #expect(
-                try await client.ask(Kafka.OffsetDelete.self, forget).topics.flatMap(\.partitions)
-                    .map(\.error) == [.groupSubscribedToTopic, .unknownTopicOrPartition])
+                try await client.roundTrip(Kafka.OffsetDelete.self, forget).topics.flatMap(
+                    \.partitions
+                )
+                .map(\.error) == [.groupSubscribedToTopic, .unknownTopicOrPartition])
         }
     }
 }

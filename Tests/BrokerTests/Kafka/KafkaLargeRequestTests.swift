@@ -41,13 +41,13 @@ import Testing
 
             let fetch = Kafka.Fetch.Request(
                 topics: [.init(name: name, partitions: numbers.map { .init(partition: $0) })])
-            let fetched = try await client.ask(Kafka.Fetch.self, fetch, version: 12).topics
+            let fetched = try await client.roundTrip(Kafka.Fetch.self, fetch, version: 12).topics
             #expect(fetched.map(\.name) == [name])
             #expect(fetched.first?.partitions.map(\.error) == unknown)
 
             let list = Kafka.ListOffsets.Request(
                 topics: [.init(name: name, partitions: numbers.map { .init(partition: $0) })])
-            let listed = try await client.ask(Kafka.ListOffsets.self, list).topics
+            let listed = try await client.roundTrip(Kafka.ListOffsets.self, list).topics
             #expect(listed.map(\.name) == [name])
             #expect(listed.first?.partitions.map(\.error) == unknown)
         }
@@ -56,13 +56,14 @@ import Testing
     @Test func thousandsOfGroupsAreDescribedInTheirOrder() async throws {
         let names = ["g"] + (1..<Self.count).map { "g\($0)" }
         try await withBroker { client in
-            let response = try await client.ask(Kafka.DescribeGroups.self, .init(groupIDs: names))
+            let response = try await client.roundTrip(
+                Kafka.DescribeGroups.self, .init(groupIDs: names))
             #expect(response.groups.map(\.groupID) == names)
             #expect(response.groups.first?.error == .groupIDNotFound)
         }
     }
 
-    @Test func aBatchOfPartsStartsInALaterTurnAfterThePreviousOneHasEnded() {
+    @Test func eachBatchYieldsAndStartsAfterThePreviousOneCompletes() {
         let loop = EmbeddedEventLoop()
         var results: [Int?]?
         var parts: [ServiceCall<Int>] = []
@@ -96,6 +97,6 @@ import Testing
         call.performParts(count: 5, batchSize: 2) { _, part in parts.append(part) }
         call.cancel()
         loop.run()
-        #expect(parts.map(\.isOver) == [true, true])
+        #expect(parts.map(\.isFinished) == [true, true])
     }
 }

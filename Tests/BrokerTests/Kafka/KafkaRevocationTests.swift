@@ -36,7 +36,7 @@ import Testing
         try await withBroker { cluster, client in
             let partition = Kafka.Fetch.Request.Topic.Partition(
                 partition: 0, fetchOffset: 1, partitionMaxBytes: 1 << 20)
-            let first = try await client.ask(
+            let first = try await client.roundTrip(
                 Kafka.Fetch.self,
                 .init(
                     sessionEpoch: 0, topics: topics.map { .init(name: $0, partitions: [partition]) }
@@ -68,11 +68,11 @@ import Testing
                 protocols: [
                     .init(name: "any", metadata: ByteBuffer(repeating: 0, count: metadataBytes))
                 ])
-            #expect(try await client.ask(Kafka.JoinGroup.self, join, version: 3).error == nil)
+            #expect(try await client.roundTrip(Kafka.JoinGroup.self, join, version: 3).error == nil)
             try await client.send(Kafka.JoinGroup.self, join, version: 3)
             try await KafkaTestClient.with(port: client.port) { other in
                 try await cluster.eventually("the second member waits") {
-                    let described = try await other.ask(
+                    let described = try await other.roundTrip(
                         Kafka.DescribeGroups.self, .init(groupIDs: ["g"]))
                     return described.groups.first?.members.count == 2
                 }
@@ -85,7 +85,7 @@ import Testing
 
     @Test func heartbeatsAreAuthorizedByTheStoredSubscription() async throws {
         try await withBroker { cluster, client in
-            let joined = try await client.ask(
+            let joined = try await client.roundTrip(
                 Kafka.ConsumerGroupHeartbeat.self,
                 .init(
                     groupID: "g", memberID: "m", memberEpoch: 0,
@@ -95,29 +95,31 @@ import Testing
                 groupID: "g", memberID: "m", memberEpoch: joined.memberEpoch)
             var assignment = joined.assignment
             try await cluster.eventually("the member has the topic") {
-                let response = try await client.ask(Kafka.ConsumerGroupHeartbeat.self, beat)
+                let response = try await client.roundTrip(Kafka.ConsumerGroupHeartbeat.self, beat)
                 beat.memberEpoch = response.memberEpoch
                 assignment = response.assignment ?? assignment
                 return assignment?.topics.isEmpty == false
             }
             try await cluster.change([read(.topic("u"), exists: false)])
-            #expect(try await client.ask(Kafka.ConsumerGroupHeartbeat.self, beat).error == nil)
+            #expect(
+                try await client.roundTrip(Kafka.ConsumerGroupHeartbeat.self, beat).error == nil)
 
             try await cluster.change([read(.topic("t"), exists: false)])
-            let denied = try await client.ask(Kafka.ConsumerGroupHeartbeat.self, beat)
+            let denied = try await client.roundTrip(Kafka.ConsumerGroupHeartbeat.self, beat)
             #expect(denied.error == .topicAuthorizationFailed && denied.assignment == nil)
-            let described = try await client.ask(
+            let described = try await client.roundTrip(
                 Kafka.ConsumerGroupDescribe.self, .init(groupIDs: ["g"]))
             #expect(described.groups.map(\.error) == [.topicAuthorizationFailed])
             #expect(described.groups.first?.errorMessage?.contains("'t'") == false)
             beat.memberEpoch = -1
-            #expect(try await client.ask(Kafka.ConsumerGroupHeartbeat.self, beat).error == nil)
+            #expect(
+                try await client.roundTrip(Kafka.ConsumerGroupHeartbeat.self, beat).error == nil)
         }
     }
 
     @Test func offsetsOfHiddenTopicsAreNotFetched() async throws {
         try await withBroker { cluster, client in
-            let committed = try await client.ask(
+            let committed = try await client.roundTrip(
                 Kafka.OffsetCommit.self,
                 .init(
                     groupID: "g", memberEpoch: -1,
@@ -127,11 +129,11 @@ import Testing
             #expect(committed.topics.flatMap(\.partitions).map(\.error) == [nil, nil])
             try await cluster.change([read(.topic("t"), exists: false)])
 
-            let all = try await client.ask(
+            let all = try await client.roundTrip(
                 Kafka.OffsetFetch.self, .init(groups: [.init(groupID: "g", topics: nil)]),
                 version: 8)
             #expect(all.groups.flatMap(\.topics).map(\.name) == ["u"])
-            let named = try await client.ask(
+            let named = try await client.roundTrip(
                 Kafka.OffsetFetch.self,
                 .init(groups: [.init(groupID: "g", topics: [.init(name: "t", partitions: [0])])]),
                 version: 8)

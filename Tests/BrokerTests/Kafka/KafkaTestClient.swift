@@ -50,7 +50,7 @@ enum KafkaTestClient {
             self.outbound = outbound
         }
 
-        mutating func ask<API: KafkaAPI>(
+        mutating func roundTrip<API: KafkaAPI>(
             _ api: API.Type, _ request: API.Request, version: Int16? = nil
         ) async throws -> API.Response {
             let version = version ?? api.versions.upperBound

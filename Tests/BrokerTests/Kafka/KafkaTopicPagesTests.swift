@@ -40,7 +40,7 @@ import Testing
         #expect(pages == [["a0", "a1"], ["a2", "b0"], ["b1"]])
     }
 
-    @Test func topicsThatThereAreNotAreNamed() throws {
+    @Test func unknownTopicsAreReported() throws {
         let request = Request(topics: [.init(name: "c"), .init(name: "b")])
         let page = Kafka.DescribeTopicPartitions.Response(to: request, in: try image()) { _ in .max
         }

@@ -11,7 +11,7 @@ import Testing
 @testable import Replicas
 
 /// The detection and repair of corrupt logs.
-@Suite(.timeLimit(.minutes(10))) struct DamagedReplicaTests {
+@Suite(.timeLimit(.minutes(10))) struct CorruptReplicaTests {
     private static let rounds = 12
 
     /// Three brokers whose replicas of `t` have several segments each, with committed records.
@@ -61,7 +61,7 @@ import Testing
     @Test(
         "D6, S4: a follower that opens a corrupt log reports it, and refetches the corrupt part",
         arguments: [16, 75])
-    func openedDamaged(position: Int) async throws {
+    func openedCorrupt(position: Int) async throws {
         try await withRecords { cluster, id in
             await cluster.stop(2)
             cluster.elect(1, isr: [1, 3], of: id)
@@ -85,8 +85,8 @@ import Testing
             await cluster.stop(2)
             let before = try cluster.segments("t", at: 2)
             try flip(16, of: 2, in: cluster)
-            let damaged = try cluster.segments("t", at: 2)
-            #expect(before != damaged)
+            let corrupt = try cluster.segments("t", at: 2)
+            #expect(before != corrupt)
             for name in [".clean-shutdown", "recovery-point-offset-checkpoint"] {
                 try FileManager.default.removeItem(atPath: "\(cluster.directory)/2/\(name)")
             }
@@ -99,15 +99,15 @@ import Testing
             ])
             try await cluster.start(2)
             try await cluster.eventually("it is reported") {
-                cluster.reports(of: id, by: 2).contains(.damaged)
+                cluster.reports(of: id, by: 2).contains(.corrupt)
             }
-            #expect(try cluster.segments("t", at: 2) == damaged)
+            #expect(try cluster.segments("t", at: 2) == corrupt)
             // Another replica leads, but this one is still in the ELR.
             cluster.elect(1, isr: [1, 3], of: id)
             try await cluster.eventually("it is reported again") {
-                cluster.reports(of: id, by: 2).count { $0 == .damaged } >= 2
+                cluster.reports(of: id, by: 2).count { $0 == .corrupt } >= 2
             }
-            #expect(try cluster.segments("t", at: 2) == damaged)
+            #expect(try cluster.segments("t", at: 2) == corrupt)
             cluster.commit([.partitionChange(PartitionChange(id: id, eligibleLeaderReplicas: []))])
             try await cluster.eventually("it is fetched again") {
                 try cluster.partition(id).isr.contains(2)
@@ -117,7 +117,7 @@ import Testing
     }
 
     @Test("A leader that reads a corrupt header loses its leadership, and is repaired")
-    func leaderReadsDamage() async throws {
+    func leaderReadsCorruption() async throws {
         try await withRecords { cluster, id in
             // The restart clears the cache.
             await cluster.stop(1)
@@ -192,7 +192,7 @@ import Testing
             try flip(75, of: 2, in: cluster)
             try await cluster.eventually("it is found, and the replica back in sync") {
                 let reports = cluster.reports(of: id, by: 2)
-                return try reports.contains(.damaged) && reports.last == .online
+                return try reports.contains(.corrupt) && reports.last == .online
                     && cluster.partition(id).isr.contains(2)
             }
             try await untilEqual(cluster, end: Offset(Int64(Self.rounds)))
@@ -210,7 +210,7 @@ import Testing
                 let leader = try #require(try cluster.partition(id).leader)
                 _ = try? await cluster.produce([value(round)], to: "t", at: leader)
                 round += 1
-                return cluster.reports(of: id, by: 1).contains(.damaged)
+                return cluster.reports(of: id, by: 1).contains(.corrupt)
             }
             try await cluster.eventually("it is back in sync") {
                 try cluster.partition(id).isr.contains(1)
@@ -234,7 +234,7 @@ import Testing
             replica.eventLoop.execute { replica.repair.foundCorruption("the folder is gone") }
             try await cluster.eventually("it is back in sync") {
                 let reports = cluster.reports(of: id, by: 2)
-                return try reports.contains(.damaged) && reports.last == .online
+                return try reports.contains(.corrupt) && reports.last == .online
                     && cluster.partition(id).isr.contains(2)
             }
             _ = try await cluster.produce(["a"], to: "t", at: 1)
@@ -243,7 +243,7 @@ import Testing
     }
 
     @Test("An epoch that appears only in a corrupt header counts as corruption across restarts")
-    func rottenEpoch() async throws {
+    func corruptEpoch() async throws {
         try await withRecords { cluster, id in
             await cluster.stop(2)
             // Without a leader to fetch from, the log is not repaired.
@@ -268,7 +268,7 @@ import Testing
             for start in 1...3 {
                 try await cluster.start(2)
                 try await cluster.eventually("it is reported after start \(start)") {
-                    cluster.reports(of: id, by: 2).count { $0 == .damaged } >= start
+                    cluster.reports(of: id, by: 2).count { $0 == .corrupt } >= start
                 }
                 if start < 3 { await cluster.stop(2) }
             }
@@ -337,7 +337,7 @@ import Testing
                 .partitionChange(PartitionChange(id: id, replicas: [1, 2], isr: [1, 2]))
             ])
             try await cluster.eventually("the corruption is reported") {
-                cluster.reports(of: id, by: 1).contains(.damaged)
+                cluster.reports(of: id, by: 1).contains(.corrupt)
             }
         }
     }

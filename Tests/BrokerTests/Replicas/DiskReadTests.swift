@@ -136,7 +136,7 @@ import Testing
         }
     }
 
-    @Test func aFetchThatIsGivenUpIsNotReadForAndHoldsNothing() async throws {
+    @Test func aCancelledFetchReadsNothingAndHoldsNoMemory() async throws {
         try await withBroker { cluster, disk, replica in
             let memory = replica.environment.memory
             disk.holdReads()
@@ -159,7 +159,7 @@ import Testing
         }
     }
 
-    @Test func aLeaderThatIsReplacedMeanwhileSaysSo() async throws {
+    @Test func aFetchFailsIfTheLeaderChangesDuringTheRead() async throws {
         let disk = FaultyDisk.withColdLogs()
         try await ReplicaCluster.run(
             fileSystem: disk, configure: { $0.node.maxMessageBytes = 4 << 20 }
@@ -218,13 +218,15 @@ import Testing
             let search = ReplicaOffsets(
                 of: replica, .timestamp(1_600_000_000_000), currentLeaderEpoch: nil
             ) { found.take($0) }
-            let given = ReplicaOffsets(of: replica, .timestamp(0), currentLeaderEpoch: nil) {
+            let cancelledSearch = ReplicaOffsets(
+                of: replica, .timestamp(0), currentLeaderEpoch: nil
+            ) {
                 found.take($0)
             }
             try await replica.eventLoop.submit {
                 search.start()
-                given.start()
-                given.cancel()
+                cancelledSearch.start()
+                cancelledSearch.cancel()
             }.get()
             try await settle(replica)
             #expect(found.values.isEmpty)
@@ -234,7 +236,7 @@ import Testing
         }
     }
 
-    @Test func partitionsTakeTurns() async throws {
+    @Test func partitionsAreServedRoundRobin() async throws {
         let disk = FaultyDisk.withColdLogs()
         try await ReplicaCluster.run(
             brokers: [1], fileSystem: disk, configure: { $0.node.maxMessageBytes = 4 << 20 }

@@ -14,7 +14,7 @@ import Testing
 /// Log directories whose disks fill up and are freed again.
 @Suite(.timeLimit(.minutes(10))) struct FullDiskTests {
     @Test("D8: a leader on a full disk is replaced, and rejoins the ISR once space is freed")
-    func leaderGivesWay() async throws {
+    func leaderIsReplaced() async throws {
         let disk = FaultyDisk()
         try await ReplicaCluster.run(brokers: [1, 2], fileSystem: disk) { cluster in
             let id = TopicPartition(
@@ -77,22 +77,23 @@ import Testing
 
     @Test("The state reported for a replica depends on whether another could lead")
     func corrections() {
-        func told(
+        func reported(
             leader: NodeID?, isr: [NodeID], offline: [NodeID] = [], isFull: Bool = true,
             isLast: Bool = false
-        ) -> ReplicaReports.State? {
+        ) -> ReplicaReporter.State? {
             PartitionAssignment(
                 replicas: [1, 2, 3], isr: isr, offlineReplicas: offline, leader: leader,
                 leaderEpoch: 1, partitionEpoch: 1
-            ).correction(by: 1, isFull: isFull, isLastHolder: isLast)
+            ).correction(by: 1, isFull: isFull, isLastAvailableReplica: isLast)
         }
-        #expect(told(leader: 1, isr: [1, 2]) == .full)
-        #expect(told(leader: 1, isr: [1], isLast: true) == nil)
-        #expect(told(leader: 2, isr: [1, 2]) == .full)
-        #expect(told(leader: 2, isr: [2], offline: [1]) == nil)
-        #expect(told(leader: 2, isr: [2]) == nil, "nobody waits for it")
-        #expect(told(leader: nil, isr: [], offline: [1], isLast: true) == .online, "it can be read")
-        #expect(told(leader: 2, isr: [2], offline: [1], isFull: false) == .online)
-        #expect(told(leader: 1, isr: [1, 2], isFull: false) == nil)
+        #expect(reported(leader: 1, isr: [1, 2]) == .full)
+        #expect(reported(leader: 1, isr: [1], isLast: true) == nil)
+        #expect(reported(leader: 2, isr: [1, 2]) == .full)
+        #expect(reported(leader: 2, isr: [2], offline: [1]) == nil)
+        #expect(reported(leader: 2, isr: [2]) == nil, "nobody waits for it")
+        #expect(
+            reported(leader: nil, isr: [], offline: [1], isLast: true) == .online, "it can be read")
+        #expect(reported(leader: 2, isr: [2], offline: [1], isFull: false) == .online)
+        #expect(reported(leader: 1, isr: [1, 2], isFull: false) == nil)
     }
 }

@@ -272,7 +272,7 @@ import Testing
             let target = try #require(manager.disks.disks.first { $0.directory.path != source })
             disk.setSpace(FileSystemSpace(free: 0, total: 1 << 30), at: target.directory.path)
             try await cluster.eventually("the directory is full") {
-                target.checkRoom()
+                target.checkFreeSpace()
                 return target.isFull
             }
             let service = LogDirsService(
@@ -281,7 +281,7 @@ import Testing
             let move = LogDirsService.Move(
                 partition: PartitionName(topic: "t", partition: 0), directory: target.directory.path
             )
-            let refusal = try service.begin(
+            let refusal = try service.start(
                 [move], bytesPerSecond: 0, for: ServiceCallTests.caller)[0]
             #expect(refusal?.code == .kafkaStorageError)
             #expect(refusal?.message.contains("is full") == true)
@@ -295,7 +295,7 @@ import Testing
         let loop = group.next()
         let requests = Mutex<[ReplicaReport]>([])
         let isDown = Mutex(true)
-        let reports = ReplicaReports(
+        let reports = ReplicaReporter(
             nodeID: 1, eventLoop: loop, brokerEpoch: { 7 },
             send: { request in
                 requests.withLock { $0.append(request) }
@@ -315,11 +315,11 @@ import Testing
         }
         let last = try #require(requests.withLock { $0.last })
         #expect(last.epoch == 7 && last.broker == 1)
-        let words = requests.withLock { $0 }.flatMap(\.replicas)
+        let entries = requests.withLock { $0 }.flatMap(\.replicas)
         #expect(
-            words.last { $0.id == first }?.state == .online
-                && words.last { $0.id == second }?.state == .offline)
-        #expect(words.last { $0.id == first }?.logEpoch == 3)
+            entries.last { $0.id == first }?.state == .online
+                && entries.last { $0.id == second }?.state == .offline)
+        #expect(entries.last { $0.id == first }?.logEpoch == 3)
         try await loop.submit { reports.close() }.get()
     }
 }

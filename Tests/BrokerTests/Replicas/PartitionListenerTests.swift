@@ -11,7 +11,7 @@ import Testing
 @testable import Replicas
 
 /// Records the events of one partition.
-private final class Diary: PartitionListener, Sendable {
+private final class RecordingListener: PartitionListener, Sendable {
     enum Entry: Equatable {
         case startedLeading(LeaderEpoch)
         case records([String], LeaderEpoch)
@@ -73,17 +73,19 @@ private final class Diary: PartitionListener, Sendable {
 @Suite("Partition listeners", .timeLimit(.minutes(10)))
 struct PartitionListenerTests {
     private func follow(
-        _ topic: String, at broker: NodeID, of cluster: ReplicaCluster, with diary: Diary
+        _ topic: String, at broker: NodeID, of cluster: ReplicaCluster,
+        with listener: RecordingListener
     ) async throws {
         let manager = try cluster.manager(broker)
-        try await manager.controlLoop.submit { manager.follow(topic: topic) { _ in diary } }.get()
+        try await manager.controlLoop.submit { manager.follow(topic: topic) { _ in listener } }
+            .get()
     }
 
     @Test("A new leader's listener gets existing records, new records, and the end of leadership")
     func takeover() async throws {
         try await ReplicaCluster.run { cluster in
             let id = TopicPartition(topic: try cluster.createTopic("t"), partition: 0)
-            let (first, second) = (Diary(), Diary(start: 1))
+            let (first, second) = (RecordingListener(), RecordingListener(start: 1))
             try await follow("t", at: 1, of: cluster, with: first)
             try await follow("t", at: 2, of: cluster, with: second)
             for value in ["a", "b"] { _ = try await cluster.produce([value], to: "t", at: 1) }
@@ -125,15 +127,15 @@ struct PartitionListenerTests {
             }
             let replica = try #require(try cluster.manager(1).replica(topic: "t", partition: 0))
             let old = try cluster.partition(id).leaderEpoch
-            let diary = Diary { [weak replica] epoch in
+            let listener = RecordingListener { [weak replica] epoch in
                 guard epoch == old, let replica, var assignment = replica.assignment else { return }
                 assignment.leaderEpoch = old.next
                 replica.handle(.assigned(assignment, replica.settings))
             }
-            try await follow("t", at: 1, of: cluster, with: diary)
-            try await cluster.eventually("it has reloaded") { diary.isLoaded(in: old.next) }
+            try await follow("t", at: 1, of: cluster, with: listener)
+            try await cluster.eventually("it has reloaded") { listener.isLoaded(in: old.next) }
             #expect(
-                diary.all == [
+                listener.all == [
                     .startedLeading(old), .records(["a"], old), .stoppedLeading(old),
                     .startedLeading(old.next), .records(["a"], old.next),
                     .records(["b"], old.next), .records(["c"], old.next), .loaded(old.next),
@@ -145,28 +147,28 @@ struct PartitionListenerTests {
     func truncation() async throws {
         try await ReplicaCluster.run { cluster in
             let id = TopicPartition(topic: try cluster.createTopic("t"), partition: 0)
-            let diary = Diary()
-            try await follow("t", at: 1, of: cluster, with: diary)
+            let listener = RecordingListener()
+            try await follow("t", at: 1, of: cluster, with: listener)
             _ = try await cluster.produce(["common"], to: "t", at: 1)
-            cluster.deafen(1)
+            cluster.pauseMetadata(1)
             cluster.elect(2, isr: [2, 3], of: id)
             try await cluster.eventually("2 leads") {
                 try await cluster.status("t", at: 2).isLeader
             }
             _ = try await cluster.produce(["lost"], to: "t", at: 1, acks: .leader)
             _ = try await cluster.produce(["kept"], to: "t", at: 2)
-            cluster.listen(1)
+            cluster.resumeMetadata(1)
             try await cluster.eventually("1 is in sync again") {
                 try cluster.partition(id).isr.sorted() == [1, 2, 3]
             }
             cluster.elect(1, isr: [1, 2, 3], of: id)
             let epoch = try cluster.partition(id).leaderEpoch
-            try await cluster.eventually("1 has loaded") { diary.isLoaded(in: epoch) }
-            #expect(diary.values(in: epoch) == ["common", "kept"])
-            let heard = diary.all.flatMap { entry in
+            try await cluster.eventually("1 has loaded") { listener.isLoaded(in: epoch) }
+            #expect(listener.values(in: epoch) == ["common", "kept"])
+            let delivered = listener.all.flatMap { entry in
                 if case .records(let values, _) = entry { values } else { [String]() }
             }
-            #expect(!heard.contains("lost"))
+            #expect(!delivered.contains("lost"))
         }
     }
 
@@ -196,12 +198,12 @@ struct PartitionListenerTests {
                     await cluster.stop(1)
                     try await cluster.start(1)
                 }
-                let diary = Diary()
-                try await follow("t", at: 1, of: cluster, with: diary)
+                let listener = RecordingListener()
+                try await follow("t", at: 1, of: cluster, with: listener)
                 let epoch = try cluster.partition(id).leaderEpoch
-                try await cluster.eventually("it has loaded") { diary.isLoaded(in: epoch) }
-                #expect(diary.values(in: epoch).suffix(4) == ["96", "97", "98", "99"])
-                #expect(diary.values(in: epoch).count < 40)
+                try await cluster.eventually("it has loaded") { listener.isLoaded(in: epoch) }
+                #expect(listener.values(in: epoch).suffix(4) == ["96", "97", "98", "99"])
+                #expect(listener.values(in: epoch).count < 40)
             }
         }
     }

@@ -13,18 +13,18 @@ import Testing
     private let second = Connection()
     private let loop = MultiThreadedEventLoopGroup.singleton.next()
 
-    private func perform<Answer: Sendable>(
+    private func perform<Value: Sendable>(
         _ workers: RecordWorkers, for connection: Connection, maxBytes: Int = 1,
-        _ work: @escaping @Sendable () -> Answer
-    ) -> EventLoopFuture<Answer?> {
-        let promise = loop.makePromise(of: Answer?.self)
+        _ work: @escaping @Sendable () -> Value
+    ) -> EventLoopFuture<Value?> {
+        let promise = loop.makePromise(of: Value?.self)
         workers.perform(
             for: ObjectIdentifier(connection), maxBytes: maxBytes, on: loop, work
         ) { promise.succeed($0) }
         return promise.futureResult
     }
 
-    @Test func oneConnectionsWorkKeepsItsOrderAndNobodyElseWaitsForIt() async throws {
+    @Test func aConnectionsJobsRunInOrderWithoutBlockingOthers() async throws {
         let workers = RecordWorkers(memory: MemoryBudget(), threads: 2)
         let gate = loop.makePromise(of: Void.self)
         let order = Mutex<[Int]>([])
@@ -64,20 +64,20 @@ import Testing
         #expect(memory.usage(of: .decompression).bytes == 0)
     }
 
-    @Test func whatIsCancelledBeforeItBeginsIsNotDone() async throws {
+    @Test func aCancelledJobDoesNotRun() async throws {
         let workers = RecordWorkers(memory: MemoryBudget(), threads: 2)
         let gate = loop.makePromise(of: Void.self)
         let slow = perform(workers, for: first) { try? gate.futureResult.wait() }
-        let answer = loop.makePromise(of: Int?.self)
+        let result = loop.makePromise(of: Int?.self)
         let ticket = workers.perform(for: ObjectIdentifier(first), maxBytes: 1, on: loop) {
             7
         } then: {
-            answer.succeed($0)
+            result.succeed($0)
         }
         ticket.cancel()
         gate.succeed()
         _ = try await slow.get()
-        #expect(try await answer.futureResult.get() == nil)
+        #expect(try await result.futureResult.get() == nil)
         await workers.stop()
         #expect(try await perform(workers, for: first) { 7 }.get() == nil)
     }

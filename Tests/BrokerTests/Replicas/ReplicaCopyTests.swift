@@ -83,7 +83,7 @@ import Testing
     }
 
     @Test("P22: an existing replica that restarts catches up unthrottled")
-    func aReplicaThatComesBackIsNotThrottled() async throws {
+    func aRestartedReplicaIsNotThrottled() async throws {
         try await ReplicaCluster.run(maxReplicaLag: .seconds(1)) { cluster in
             set(Self.fromLeaders, 1_000, in: cluster)
             set(Self.fromHere, 1_000, in: cluster)
@@ -103,7 +103,7 @@ import Testing
     }
 
     @Test("L28: copying never exceeds the throttle", arguments: [fromLeaders, fromHere])
-    func theRateIsKept(setting: String) async throws {
+    func throttleIsEnforced(setting: String) async throws {
         try await ReplicaCluster.run { cluster in
             let rate = 1_000_000
             set(setting, rate, in: cluster)
@@ -113,7 +113,7 @@ import Testing
             try await cluster.eventually("3 is in sync") {
                 try ids.allSatisfy { try isInSync($0, cluster) }
             }
-            let copied = try cluster.manager(3).environment.copySpeed.toHere.count.copied
+            let copied = try cluster.manager(3).environment.throttles.follower.count.copied
             #expect(copied >= 3_000_000)
             // The last responses and the saved-up burst are not throttled. A busy machine only takes longer.
             let paid = 3_000_000 - 3 * 200_000 - rate / 5
@@ -122,11 +122,11 @@ import Testing
         }
     }
 
-    @Test func copiesThatAreStuckHoldUpNoOthers() async throws {
+    @Test func stuckCopiesDoNotBlockOthers() async throws {
         try await ReplicaCluster.run { cluster in
             let ids = try await begin(cluster, partitions: 16, batches: 1, of: 1_000)
             let stuck = ids.prefix(6)
-            cluster.deafen(3)
+            cluster.pauseMetadata(3)
             add(ids.dropFirst(6), in: cluster)
             try await cluster.eventually("1 knows of it") {
                 let replica = try cluster.manager(1).replica(topic: "t", partition: 15)
@@ -135,14 +135,14 @@ import Testing
                 }.get() ?? false
             }
             // Their leader rejects these fetches, because it does not know that 3 is a replica.
-            cluster.deafen(1)
+            cluster.pauseMetadata(1)
             add(stuck, in: cluster)
-            cluster.listen(3)
+            cluster.resumeMetadata(3)
             try await cluster.eventually("the others are in sync") {
                 try ids.dropFirst(6).allSatisfy { try isInSync($0, cluster) }
             }
             for id in stuck { #expect(try !isInSync(id, cluster)) }
-            cluster.listen(1)
+            cluster.resumeMetadata(1)
             try await cluster.eventually("all are in sync") {
                 try ids.allSatisfy { try isInSync($0, cluster) }
             }

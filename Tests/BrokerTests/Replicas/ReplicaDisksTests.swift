@@ -22,12 +22,12 @@ struct ReplicaDisksTests {
     }
 
     /// A full disk on which no file can be created.
-    private static func noRoom(_ call: FaultyDisk.Call) -> Int32? {
+    private static func diskFull(_ call: FaultyDisk.Call) -> Int32? {
         ["create", "make"].contains(call.operation) ? ENOSPC : nil
     }
 
     @Test("C12: a topic of any name can be recreated after a crash interrupted its deletion")
-    func aDeletionCutShortDoesNotHaunt() throws {
+    func recreationAfterAnInterruptedDeletion() throws {
         defer { try? FileManager.default.removeItem(atPath: path) }
         for length in [1, 249] {
             let folder = PartitionFolder(
@@ -36,7 +36,7 @@ struct ReplicaDisksTests {
             var disks = try disks(fullDisk)
             try writeRecords(to: folder, on: disks)
             // Only the rename of the folder has reached the disk.
-            fullDisk.fail(Self.noRoom)
+            fullDisk.fail(Self.diskFull)
             let opened = try disks.openLog(folder, topicID: topicID, config: LogConfig())
             _ = try disks.disks[0].directory.deleteLog(opened.log)
             disks.close(clean: false, brokerEpoch: .none)
@@ -61,9 +61,9 @@ struct ReplicaDisksTests {
         let (log, disk, _) = try disks.openLog(folder, topicID: topicID, config: LogConfig())
         fullDisk.fail { call in
             if call.operation == "remove", call.isOfLogFile { fullDisk.fail(nil) }
-            return Self.noRoom(call)
+            return Self.diskFull(call)
         }
-        disks.know(LogFates(broker: 1, deletedTopics: [topicID]))
+        disks.setDispositions(LogDispositions(broker: 1, deletedTopics: [topicID]))
         let removed = RemovedLog(log: log, folder: folder, topicID: topicID)
         disks.removeFiles(of: disks.remove([removed], on: disk), on: disk)
         #expect(
@@ -76,12 +76,12 @@ struct ReplicaDisksTests {
     }
 
     @Test("S8: a log that could not be created on a full disk is created or deleted later")
-    func notEvenAFolder() throws {
+    func folderCreationFailsOnAFullDisk() throws {
         defer { try? FileManager.default.removeItem(atPath: path) }
         let fullDisk = FaultyDisk()
         let disks = try disks(fullDisk)
         for partition in 0..<2 as Range<Int32> {
-            fullDisk.fail(Self.noRoom)
+            fullDisk.fail(Self.diskFull)
             let folder = PartitionFolder(topic: "t", partition: partition)
             for _ in 0..<2 {
                 #expect(throws: LogError.self) {
@@ -153,7 +153,7 @@ struct ReplicaDisksTests {
     @Test(
         "C5: a clean shutdown needs the marker in every open directory, but not in an offline one"
     )
-    func proofOfACleanStop() throws {
+    func cleanShutdownMarkers() throws {
         defer { try? FileManager.default.removeItem(atPath: path) }
         let disk = FaultyDisk()
         try several(["a", "b"], disk).close(clean: true, brokerEpoch: 5)
@@ -249,7 +249,7 @@ struct ReplicaDisksTests {
         }
         for names in [["a", "b"], ["b", "a"]] {
             let disks = try several(names)
-            disks.know(try assigned(2))
+            disks.setDispositions(try assigned(2))
             disks.removeUnassigned()
             let placed = try (0..<2).map { partition in
                 try disks.openLog(
@@ -280,7 +280,7 @@ struct ReplicaDisksTests {
         _ = try new.openLog(folder(1), topicID: topicID, brokerEpoch: 6, config: LogConfig())
         new.close(clean: false, brokerEpoch: .none)
         let disks = try several(["a", "b"])
-        disks.know(try assigned(2))
+        disks.setDispositions(try assigned(2))
         disks.removeUnassigned(isLedElsewhere: { _ in false })
         #expect(try disks.disks[0].directory.strays().map(\.folder) == [folder(0)])
         #expect(try disks.disks[1].directory.strays().map(\.folder) == [folder(1)])
@@ -304,7 +304,7 @@ struct ReplicaDisksTests {
         }
         try Data("?".utf8).write(to: URL(fileURLWithPath: path + "/b/t-0/partition.metadata"))
         let disks = try several(["a", "b"])
-        disks.know(try assigned(1))
+        disks.setDispositions(try assigned(1))
         disks.removeUnassigned()
         #expect(throws: LogError.self) {
             _ = try disks.openLog(folder(0), topicID: topicID, config: LogConfig())
@@ -331,13 +331,13 @@ struct ReplicaDisksTests {
             disks = try several(["a"])
             let (log, disk, report) = try disks.openLog(
                 folder(0), topicID: topicID, config: LogConfig())
-            #expect(report?.isDamaged == true)
+            #expect(report?.isCorrupt == true)
             try disk.directory.closeLog(log)
             disks.close(clean: true, brokerEpoch: 6)
         }
         disks = try several(["a"])
         let (log, _, _) = try disks.openLog(folder(0), topicID: topicID, config: LogConfig())
-        try log.cutDamage(at: 0)
+        try log.truncateCorruption(at: 0)
         log.assignEpoch(1, startOffset: 0)
         disks.close(clean: false, brokerEpoch: .none)
     }
@@ -375,7 +375,7 @@ struct ReplicaDisksTests {
         disks.close(clean: true, brokerEpoch: 5)
         // The controllers have lost all metadata.
         disks = try several(["a", "b"])
-        disks.know(LogFates(broker: 1))
+        disks.setDispositions(LogDispositions(broker: 1))
         disks.removeUnassigned()
         for disk in disks.disks { #expect(try disk.directory.partitionFolders() == []) }
         #expect(try disks.disks.map { try $0.directory.strays().count } == [2, 1])
@@ -385,7 +385,7 @@ struct ReplicaDisksTests {
         disks.close(clean: false, brokerEpoch: .none)
 
         disks = try several(["a", "b"])
-        disks.know(try assigned(3))
+        disks.setDispositions(try assigned(3))
         disks.removeUnassigned()
         for partition in 0..<3 as Range<Int32> {
             let (log, _, _) = try disks.openLog(
@@ -408,7 +408,7 @@ struct ReplicaDisksTests {
         #expect(try disk.directory.strays().count == 1)
         disks.close(clean: true, brokerEpoch: 5)
         disks = try several(["a"])
-        disks.know(LogFates(broker: 1, deletedTopics: [topicID]))
+        disks.setDispositions(LogDispositions(broker: 1, deletedTopics: [topicID]))
         disks.removeUnassigned()
         disks.removeLeftovers()
         let names = try FileManager.default.contentsOfDirectory(atPath: path + "/a")
@@ -429,11 +429,11 @@ struct ReplicaDisksTests {
         try Data(text.utf8).write(to: URL(fileURLWithPath: path + "/a/t-0/partition.metadata"))
         for _ in 0..<2 {
             disks = try several(["a"])
-            disks.know(try assigned(1))
+            disks.setDispositions(try assigned(1))
             disks.removeUnassigned()
             let (log, disk, report) = try disks.openLog(
                 folder(0), topicID: topicID, config: LogConfig())
-            #expect(report?.isDamaged == true && log.logEndOffset == 0)
+            #expect(report?.isCorrupt == true && log.logEndOffset == 0)
             let strays = try disk.directory.strays()
             #expect(strays.map { disk.directory.extent(of: $0.name).logEndOffset } == [1])
             disks.close(clean: false, brokerEpoch: .none)
@@ -441,7 +441,7 @@ struct ReplicaDisksTests {
     }
 
     /// Returns the log dispositions when topic `t` has this many partitions here.
-    private func assigned(_ partitions: Int32) throws -> LogFates {
+    private func assigned(_ partitions: Int32) throws -> LogDispositions {
         var image = MetadataImage()
         try image.apply(.topic(id: topicID, name: "t"), at: 0)
         for partition in 0..<partitions {
@@ -451,7 +451,7 @@ struct ReplicaDisksTests {
                     PartitionState(replicas: [1], isr: [1], leader: 1)),
                 at: image.nextOffset)
         }
-        return LogFates(broker: 1, image: image)
+        return LogDispositions(broker: 1, image: image)
     }
 
     private let topicID = TopicID.random()

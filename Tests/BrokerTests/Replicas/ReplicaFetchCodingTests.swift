@@ -11,16 +11,16 @@ import Testing
 struct ReplicaFetchCodingTests {
     private let id = TopicPartition(topic: TopicID(high: 1, low: 2), partition: 3)
 
-    @Test func aHandWrittenRequestIsWhatProtobufReads() throws {
+    @Test func protobufDecodesAHandEncodedRequest() throws {
         let position = PartitionFollower.Position(
             leaderEpoch: 4, offset: 100, lastFetchedEpoch: .none, durableEnd: 90,
             logStartOffset: 10, highWatermark: 80)
         let bytes = ReplicaFetchCoding.encode(
             ReplicaFetchRequest(
                 clusterID: "cluster", follower: 7, brokerEpoch: 55, maxBytes: 1 << 20,
-                words: [
-                    FollowerWord(id: id, position: position, question: 1 << 40),
-                    FollowerWord(leaving: id),
+                updates: [
+                    FollowerUpdate(id: id, position: position, fetchID: 1 << 40),
+                    FollowerUpdate(leaving: id),
                 ], servedBytes: 1 << 33))
         let wire = try WireReplicaFetchRequest(serializedBytes: Array(bytes.readableBytesView))
         #expect(wire.clusterID == "cluster")
@@ -37,42 +37,43 @@ struct ReplicaFetchCodingTests {
         #expect(partition.durableOffset == 90)
         #expect(partition.logStartOffset == 10)
         #expect(partition.highWatermark == 80)
-        #expect(wire.partitions.map(\.question) == [1 << 40, 0])
-        #expect(wire.partitions.map(\.isLeaving) == [false, true])
+        #expect(wire.partitions.map(\.fetchID) == [1 << 40, 0])
+        #expect(wire.partitions.map(\.isRemoved) == [false, true])
 
         let request = try ReplicaFetchCoding.decodeRequest(bytes)
         #expect(request.clusterID == "cluster" && request.follower == 7)
         #expect(request.servedBytes == 1 << 33)
-        #expect(request.words.map(\.id) == [id, id])
-        #expect(request.words.first?.position == position)
-        #expect(request.words.map(\.question) == [1 << 40, 0])
-        #expect(request.words.map(\.isLeaving) == [false, true])
+        #expect(request.updates.map(\.id) == [id, id])
+        #expect(request.updates.first?.position == position)
+        #expect(request.updates.map(\.fetchID) == [1 << 40, 0])
+        #expect(request.updates.map(\.isLeaving) == [false, true])
     }
 
     @Test func aPurgeIsOutOfRangeForFollowersThatDoNotKnowIt() throws {
-        let answer = FollowerAnswer(
+        let response = FollowerResponse(
             id: id, leaderEpoch: 5, fetchOffset: 20, highWatermark: 30, logStartOffset: 1,
             hasMore: false, content: .purged)
-        let message = try #require(ReplicaFetchCoding.encode([answer]).first)
+        let message = try #require(ReplicaFetchCoding.encode([response]).first)
         let wire = try WireReplicaFetchResponse(serializedBytes: Array(message.readableBytesView))
         #expect(wire.partitions[0].error == "OFFSET_OUT_OF_RANGE" && wire.partitions[0].isPurged)
-        let content = try ReplicaFetchCoding.decodeAnswers(message).first?.content
+        let content = try ReplicaFetchCoding.decodeResponses(message).first?.content
         if case .purged? = content { return }
         Issue.record("decoded as \(String(describing: content))")
     }
 
-    @Test func answersKeepEachPartitionsBytesApart() throws {
+    @Test func responsesKeepEachPartitionsBytesApart() throws {
         let other = TopicPartition(topic: TopicID(high: 9, low: 9), partition: 0)
-        func answer(_ id: TopicPartition, _ content: FollowerAnswer.Content) -> FollowerAnswer {
-            FollowerAnswer(
+        func response(_ id: TopicPartition, _ content: FollowerResponse.Content) -> FollowerResponse
+        {
+            FollowerResponse(
                 id: id, leaderEpoch: 5, fetchOffset: 20, highWatermark: 30, logStartOffset: 1,
-                hasMore: true, content: content, question: 7)
+                hasMore: true, content: content, fetchID: 7)
         }
         let pieces = ReplicaFetchCoding.encode([
-            answer(id, .batches(ByteBuffer(string: "abc"))),
-            answer(other, .diverging(EpochEnd(epoch: 3, endOffset: 17))),
-            answer(other, .failed(.fencedLeaderEpoch)),
-            answer(other, .batches(ByteBuffer(string: "defg"))),
+            response(id, .batches(ByteBuffer(string: "abc"))),
+            response(other, .diverging(EpochEnd(epoch: 3, endOffset: 17))),
+            response(other, .failed(.fencedLeaderEpoch)),
+            response(other, .batches(ByteBuffer(string: "defg"))),
         ])
         var message = ByteBuffer()
         for piece in pieces { message.writeImmutableBuffer(piece) }
@@ -82,9 +83,9 @@ struct ReplicaFetchCodingTests {
         #expect(wire.partitions[1].divergingEpoch == 3)
         #expect(wire.partitions[2].error == "FENCED_LEADER_EPOCH")
 
-        let answers = try ReplicaFetchCoding.decodeAnswers(message)
+        let answers = try ReplicaFetchCoding.decodeResponses(message)
         #expect(answers.map(\.id) == [id, other, other, other])
-        #expect(answers.allSatisfy { $0.hasMore && $0.fetchOffset == 20 && $0.question == 7 })
+        #expect(answers.allSatisfy { $0.hasMore && $0.fetchOffset == 20 && $0.fetchID == 7 })
         guard case .batches(let bytes) = answers[3].content else {
             Issue.record("no batches")
             return
@@ -93,20 +94,20 @@ struct ReplicaFetchCodingTests {
     }
 
     @Test("D15: truncated and random messages are rejected without a crash")
-    func nonsenseIsRefused() {
+    func malformedMessagesAreRejected() {
         var generator = SeededGenerator(seed: 7)
         for _ in 0..<2_000 {
             let count = Int.random(in: 0..<60, using: &generator)
             let bytes = (0..<count).map { _ in UInt8.random(in: .min ... .max, using: &generator) }
-            _ = try? ReplicaFetchCoding.decodeAnswers(ByteBuffer(bytes: bytes))
+            _ = try? ReplicaFetchCoding.decodeResponses(ByteBuffer(bytes: bytes))
             _ = try? ReplicaFetchCoding.decodeRequest(ByteBuffer(bytes: bytes))
         }
         var truncated = ByteBuffer()
-        let answer = FollowerAnswer(
+        let response = FollowerResponse(
             id: id, leaderEpoch: 5, fetchOffset: 20, highWatermark: 30, logStartOffset: 1,
             hasMore: false, content: .batches(ByteBuffer(string: "abcdef")))
-        for piece in ReplicaFetchCoding.encode([answer]) { truncated.writeImmutableBuffer(piece) }
+        for piece in ReplicaFetchCoding.encode([response]) { truncated.writeImmutableBuffer(piece) }
         truncated.moveWriterIndex(to: truncated.writerIndex - 1)
-        #expect(throws: (any Error).self) { try ReplicaFetchCoding.decodeAnswers(truncated) }
+        #expect(throws: (any Error).self) { try ReplicaFetchCoding.decodeResponses(truncated) }
     }
 }

@@ -20,82 +20,83 @@ import Testing
         let id: TopicPartition
         let leaderEpoch: LeaderEpoch
 
-        func word(
+        func update(
             _ position: Offset, highWatermark: Offset = 0, of partition: TopicPartition? = nil,
-            durable: Offset? = nil, question: UInt64 = 0
-        ) -> FollowerWord {
-            FollowerWord(
+            durable: Offset? = nil, fetchID: UInt64 = 0
+        ) -> FollowerUpdate {
+            FollowerUpdate(
                 id: partition ?? id,
                 position: PartitionFollower.Position(
                     leaderEpoch: leaderEpoch, offset: position,
                     lastFetchedEpoch: position == 0 ? .none : leaderEpoch,
                     durableEnd: durable ?? position, logStartOffset: 0,
-                    highWatermark: highWatermark), question: question)
+                    highWatermark: highWatermark), fetchID: fetchID)
         }
 
         func message(
-            _ words: [FollowerWord], clusterID: String = "test", brokerEpoch: BrokerEpoch = 2000
+            _ updates: [FollowerUpdate], clusterID: String = "test", brokerEpoch: BrokerEpoch = 2000
         ) -> ByteBuffer {
             ReplicaFetchCoding.encode(
                 ReplicaFetchRequest(
                     clusterID: clusterID, follower: 2, brokerEpoch: brokerEpoch, maxBytes: 1 << 20,
-                    words: words))
+                    updates: updates))
         }
 
         /// Opens a stream.
-        func follow(_ words: FollowerWord...) -> Stream { follow(words) }
+        func follow(_ updates: FollowerUpdate...) -> Stream { follow(updates) }
 
         func follow(
-            _ words: [FollowerWord], clusterID: String = "test", brokerEpoch: BrokerEpoch = 2000
+            _ updates: [FollowerUpdate], clusterID: String = "test", brokerEpoch: BrokerEpoch = 2000
         ) -> Stream {
-            let heard = Stream.Heard()
+            let received = Stream.Received()
             let stream = client.serverStream(
-                ReplicaFetchDoor.followPath,
-                [message(words, clusterID: clusterID, brokerEpoch: brokerEpoch)], isDialogue: true,
+                ReplicaFetchHandler.followPath,
+                [message(updates, clusterID: clusterID, brokerEpoch: brokerEpoch)],
+                isBidirectional: true,
                 onMessage: { message in
                     do throws(Failure) {
-                        let answers = try ReplicaFetchCoding.decodeAnswers(message)
-                        heard.answers.withLock { $0 += answers }
+                        let responses = try ReplicaFetchCoding.decodeResponses(message)
+                        received.responses.withLock { $0 += responses }
                     } catch {
                         Issue.record(error)
                     }
                 },
                 onEnd: { error in
-                    heard.error.withLock { $0 = error?.code }
-                    heard.hasEnded.withLock { $0 = true }
+                    received.error.withLock { $0 = error?.code }
+                    received.hasEnded.withLock { $0 = true }
                 })
-            return Stream(follower: self, stream: stream, heard: heard)
+            return Stream(follower: self, stream: stream, received: received)
         }
     }
 
     /// A follower's stream, and everything received on it.
     private struct Stream {
-        final class Heard: Sendable {
-            let answers = Mutex<[FollowerAnswer]>([])
+        final class Received: Sendable {
+            let responses = Mutex<[FollowerResponse]>([])
             let hasEnded = Mutex(false)
             let error = Mutex<ErrorCode?>(nil)
         }
 
         let follower: Follower
         let stream: ClientStream
-        let heard: Heard
+        let received: Received
 
-        func tell(_ words: FollowerWord...) { stream.send([follower.message(words)]) }
+        func send(_ updates: FollowerUpdate...) { stream.send([follower.message(updates)]) }
 
-        var answers: [FollowerAnswer] { heard.answers.withLock { $0 } }
-        var hasEnded: Bool { heard.hasEnded.withLock { $0 } }
-        var error: ErrorCode? { heard.error.withLock { $0 } }
+        var responses: [FollowerResponse] { received.responses.withLock { $0 } }
+        var hasEnded: Bool { received.hasEnded.withLock { $0 } }
+        var error: ErrorCode? { received.error.withLock { $0 } }
 
         /// The error codes of single partitions.
         var partitionErrors: [ErrorCode] {
-            answers.compactMap { answer -> ErrorCode? in
-                if case .failed(let code) = answer.content { code } else { nil }
+            responses.compactMap { response -> ErrorCode? in
+                if case .failed(let code) = response.content { code } else { nil }
             }
         }
 
         /// The fetches whose responses had records.
         var records: [UInt64] {
-            answers.filter { $0.content.byteCount > 0 }.map(\.question)
+            responses.filter { $0.content.byteCount > 0 }.map(\.fetchID)
         }
     }
 
@@ -127,22 +128,22 @@ import Testing
     private func isWaiting(_ cluster: ReplicaCluster) async throws -> Bool {
         let replica = try #require(try cluster.manager(1).replica(topic: "t", partition: 0))
         return try await replica.eventLoop.submit {
-            replica.leader?.follower(2)?.isAsking ?? false
+            replica.leader?.follower(2)?.isFetchPending ?? false
         }.get()
     }
 
-    @Test func followerThatIsBehindIsAnsweredAtOnce() async throws {
+    @Test func laggingFollowerIsServedAtOnce() async throws {
         try await withFollower { cluster, follower in
-            let stream = follower.follow(follower.word(0, question: 1))
+            let stream = follower.follow(follower.update(0, fetchID: 1))
             try await cluster.eventually("it gets the record") { stream.records == [1] }
             #expect(try await !isWaiting(cluster))
             stream.stream.cancel()
         }
     }
 
-    @Test func aStreamWithAStaleBrokerEpochIsRefusedAndEndsNoOther() async throws {
+    @Test func aStreamWithAStaleBrokerEpochIsRejectedAndEndsNoOther() async throws {
         try await withFollower { cluster, follower in
-            let position = follower.word(1, highWatermark: 1, question: 1)
+            let position = follower.update(1, highWatermark: 1, fetchID: 1)
             let current = follower.follow(position)
             try await cluster.eventually("it waits") { try await isWaiting(cluster) }
             let stale = follower.follow([position], brokerEpoch: 1)
@@ -154,9 +155,9 @@ import Testing
         }
     }
 
-    @Test func leaderThatIsReplacedSaysSo() async throws {
+    @Test func replacedLeaderFailsPendingFetches() async throws {
         try await withFollower { cluster, follower in
-            let stream = follower.follow(follower.word(1, highWatermark: 1, question: 1))
+            let stream = follower.follow(follower.update(1, highWatermark: 1, fetchID: 1))
             try await cluster.eventually("it waits") { try await isWaiting(cluster) }
             cluster.elect(2, isr: [1, 2], of: follower.id)
             try await cluster.eventually("it is refused") {
@@ -166,60 +167,60 @@ import Testing
         }
     }
 
-    @Test func eachQuestionOfAStreamIsAnsweredOnceAndAPositionAloneAsksNothing() async throws {
+    @Test func eachFetchGetsOneResponseAndAPositionUpdateGetsNone() async throws {
         try await withFollower { cluster, follower in
-            let stream = follower.follow(follower.word(0, question: 1))
+            let stream = follower.follow(follower.update(0, fetchID: 1))
             try await cluster.eventually("it gets the first record") { stream.records == [1] }
             _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
             // The follower reports the record, but does not fetch more yet.
-            stream.tell(follower.word(1, question: 1))
+            stream.send(follower.update(1, fetchID: 1))
             try await cluster.eventually("the record is committed") {
                 try await cluster.status("t", at: 1).highWatermark == 1
             }
             #expect(stream.records == [1])
-            stream.tell(follower.word(1, question: 2))
+            stream.send(follower.update(1, fetchID: 2))
             try await cluster.eventually("it gets the second record") { stream.records == [1, 2] }
             stream.stream.cancel()
         }
     }
 
-    @Test func aNewerHighWatermarkLeavesTheQuestionOpenAndIsToldOnce() async throws {
+    @Test func aHighWatermarkUpdateIsSentOnceAndLeavesTheFetchPending() async throws {
         try await withFollower { cluster, follower in
-            let stream = follower.follow(follower.word(1, question: 1))
+            let stream = follower.follow(follower.update(1, fetchID: 1))
             try await cluster.eventually("it receives the high watermark") {
-                stream.answers.map(\.highWatermark) == [1]
+                stream.responses.map(\.highWatermark) == [1]
             }
             _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
             try await cluster.eventually("it gets the second record") { stream.records == [1] }
-            #expect(stream.answers.count == 2)
+            #expect(stream.responses.count == 2)
             stream.stream.cancel()
         }
     }
 
-    @Test func aPartitionThatIsLeftIsToldNothingMore() async throws {
+    @Test func aRemovedPartitionGetsNoMoreResponses() async throws {
         try await withFollower { cluster, follower in
-            let stream = follower.follow(follower.word(1, highWatermark: 1, question: 1))
+            let stream = follower.follow(follower.update(1, highWatermark: 1, fetchID: 1))
             try await cluster.eventually("it waits") { try await isWaiting(cluster) }
-            stream.tell(FollowerWord(leaving: follower.id))
+            stream.send(FollowerUpdate(leaving: follower.id))
             try await cluster.eventually("it waits no longer") { try await !isWaiting(cluster) }
             _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
-            stream.tell(follower.word(2, highWatermark: 1, question: 2))
+            stream.send(follower.update(2, highWatermark: 1, fetchID: 2))
             try await cluster.eventually("it receives the high watermark") {
-                stream.answers.map(\.question) == [2]
+                stream.responses.map(\.fetchID) == [2]
             }
             stream.stream.cancel()
         }
     }
 
     @Test("P11: a follower whose progress was reset is asked to report its position again")
-    func whatIsForgottenIsAskedForAgain() async throws {
+    func resetProgressIsRequestedAgain() async throws {
         try await withFollower { cluster, follower in
-            let stream = follower.follow(follower.word(1, highWatermark: 1, question: 1))
+            let stream = follower.follow(follower.update(1, highWatermark: 1, fetchID: 1))
             try await cluster.eventually("it waits") { try await isWaiting(cluster) }
             // The controller has removed the follower, so its reported position no longer counts.
             cluster.commit([.partitionChange(PartitionChange(id: follower.id, isr: [1]))])
-            try await cluster.eventually("it is asked") { stream.answers.map(\.question) == [1] }
-            stream.tell(follower.word(1, highWatermark: 1, question: 2))
+            try await cluster.eventually("it is asked") { stream.responses.map(\.fetchID) == [1] }
+            stream.send(follower.update(1, highWatermark: 1, fetchID: 2))
             try await cluster.eventually("it is in sync again") {
                 try cluster.partition(follower.id).isr == [1, 2]
             }
@@ -229,9 +230,9 @@ import Testing
 
     @Test func aNewerStreamEndsTheOlderOne() async throws {
         try await withFollower { cluster, follower in
-            let old = follower.follow(follower.word(1, highWatermark: 1, question: 1))
+            let old = follower.follow(follower.update(1, highWatermark: 1, fetchID: 1))
             try await cluster.eventually("it waits") { try await isWaiting(cluster) }
-            let new = follower.follow(follower.word(1, highWatermark: 1, question: 1))
+            let new = follower.follow(follower.update(1, highWatermark: 1, fetchID: 1))
             try await cluster.eventually("the old one ends") { old.hasEnded }
             _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
             try await cluster.eventually("the new one is answered") { new.records == [1] }
@@ -241,18 +242,18 @@ import Testing
     }
 
     /// Otherwise each replaced stream would leak its partitions for as long as a disk hangs.
-    @Test func aStreamThatIsOverWaitsForNoDisk() async throws {
+    @Test func aClosedStreamDoesNotWaitForTheDisk() async throws {
         try await withFollower { cluster, follower in
             let replica = try #require(try cluster.manager(1).replica(topic: "t", partition: 0))
             let (loop, shard) = (replica.eventLoop, replica.shard)
-            let stream = follower.follow(follower.word(1, highWatermark: 1, question: 1))
+            let stream = follower.follow(follower.update(1, highWatermark: 1, fetchID: 1))
             try await cluster.eventually("it waits") { try await isWaiting(cluster) }
             let read = try await loop.submit {
                 let disk = try #require(replica.inService?.disk)
                 let partition = try #require(replica.leader?.follower(2))
                 let read = FollowerRead(follower: 2, position: 0, disk: disk, isCopy: false)
                 while shard.begin(read) {}
-                shard.awaitTurn(of: read, for: partition)
+                shard.awaitSlot(of: read, for: partition)
                 #expect(shard.awaitingRead.count == 1)
                 return read
             }.get()
@@ -294,7 +295,7 @@ import Testing
                     [value], to: "many", partition: id.partition, at: 1, acks: .leader)
             }
             let stream = follower.follow(
-                ids.map { follower.word(0, of: $0, question: UInt64($0.partition) + 1) })
+                ids.map { follower.update(0, of: $0, fetchID: UInt64($0.partition) + 1) })
             try await cluster.eventually("the leader waits for the follower") {
                 try await unsentBytes(cluster, ids) > 512 << 10
             }
@@ -310,7 +311,7 @@ import Testing
     }
 
     /// Bulk writes to other partitions do not delay a single record.
-    @Test func littleIsSentBeforeMuch() async throws {
+    @Test func smallResponsesAreSentBeforeLargeOnes() async throws {
         try await withFollower { cluster, follower in
             let topic = TopicID.random()
             let ids = [0, 1].map { TopicPartition(topic: topic, partition: $0) }
@@ -330,25 +331,25 @@ import Testing
                     return large?.eventLoop === little.eventLoop
                 })
             let stream = follower.follow(
-                follower.word(0, of: id, question: 1), follower.word(0, question: 2))
+                follower.update(0, of: id, fetchID: 1), follower.update(0, fetchID: 2))
             try await cluster.eventually("both are answered") { stream.records.count == 2 }
             _ = try await cluster.produce(
                 [value], to: "bulk", partition: id.partition, at: 1, acks: .leader)
             _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
-            stream.tell(follower.word(1, of: id, question: 3), follower.word(1, question: 4))
+            stream.send(follower.update(1, of: id, fetchID: 3), follower.update(1, fetchID: 4))
             try await cluster.eventually("both are answered") { stream.records.count == 4 }
             #expect(stream.records.suffix(2) == [4, 3])
             stream.stream.cancel()
         }
     }
 
-    @Test func followersOfOtherClustersAndOfNothingAreRefused() async throws {
+    @Test func fetchesOfOtherClustersAndUnknownPartitionsAreRejected() async throws {
         try await withFollower { cluster, follower in
-            let other = follower.follow([follower.word(0, question: 1)], clusterID: "other")
+            let other = follower.follow([follower.update(0, fetchID: 1)], clusterID: "other")
             try await cluster.eventually("it is refused") { other.hasEnded }
             #expect(other.error == .inconsistentClusterID)
             let id = TopicPartition(topic: .random(), partition: 0)
-            let unknown = follower.follow(follower.word(0, of: id, question: 1))
+            let unknown = follower.follow(follower.update(0, of: id, fetchID: 1))
             try await cluster.eventually("it is refused") {
                 unknown.partitionErrors == [.unknownTopicOrPartition]
             }

@@ -69,7 +69,7 @@ struct ReplicaManagerTests {
         try await ReplicaCluster.run { cluster in
             _ = try cluster.createTopic("t")
             _ = try await cluster.produce(["first"], to: "t", at: 1)
-            try await cluster.cut(3, 1)
+            try await cluster.block(3, 1)
             await #expect {
                 try await cluster.produce(
                     ["second"], to: "t", at: 1, timeout: .milliseconds(300))
@@ -80,7 +80,7 @@ struct ReplicaManagerTests {
             #expect(outcome.baseOffset == 2)
             // Readers see only what every in-sync replica has.
             #expect(try await cluster.consume("t", at: 1) == ["first"])
-            try await cluster.cut(3, 1, false)
+            try await cluster.block(3, 1, false)
             try await cluster.eventually("all is committed") {
                 try await cluster.consume("t", at: 1) == ["first", "second", "third"]
             }
@@ -92,10 +92,10 @@ struct ReplicaManagerTests {
         try await ReplicaCluster.run(maxReplicaLag: .seconds(1)) { cluster in
             let id = TopicPartition(topic: try cluster.createTopic("t"), partition: 0)
             _ = try await cluster.produce(["first"], to: "t", at: 1)
-            try await cluster.cut(3, 1)
+            try await cluster.block(3, 1)
             _ = try await cluster.produce(["second"], to: "t", at: 1)
             #expect(try cluster.partition(id).isr.sorted() == [1, 2])
-            try await cluster.cut(3, 1, false)
+            try await cluster.block(3, 1, false)
             try await cluster.eventually("3 is in sync again") {
                 try cluster.partition(id).isr.sorted() == [1, 2, 3]
             }
@@ -109,8 +109,8 @@ struct ReplicaManagerTests {
         try await ReplicaCluster.run(maxReplicaLag: .seconds(1)) { cluster in
             _ = try cluster.createTopic("t")
             _ = try await cluster.produce(["first"], to: "t", at: 1)
-            try await cluster.cut(2, 1)
-            try await cluster.cut(3, 1)
+            try await cluster.block(2, 1)
+            try await cluster.block(3, 1)
             await #expect {
                 try await cluster.produce(["second"], to: "t", at: 1)
             } throws: { error in
@@ -121,7 +121,7 @@ struct ReplicaManagerTests {
             } throws: { error in
                 (error as? Failure)?.code == .notEnoughReplicas
             }
-            try await cluster.cut(2, 1, false)
+            try await cluster.block(2, 1, false)
             try await cluster.eventually("the write that was unknown is committed once") {
                 try await cluster.consume("t", at: 1) == ["first", "second"]
             }
@@ -150,7 +150,7 @@ struct ReplicaManagerTests {
         try await ReplicaCluster.run { cluster in
             let id = TopicPartition(topic: try cluster.createTopic("t"), partition: 0)
             _ = try await cluster.produce(["common"], to: "t", at: 1)
-            cluster.deafen(1)
+            cluster.pauseMetadata(1)
             cluster.elect(2, isr: [2, 3], of: id)
             try await cluster.eventually("2 leads") {
                 try await cluster.status("t", at: 2).isLeader
@@ -163,7 +163,7 @@ struct ReplicaManagerTests {
                 _ = try await cluster.produce(["kept \(number)"], to: "t", at: 2)
             }
             #expect(try await cluster.consume("t", at: 1) == ["common"])
-            cluster.listen(1)
+            cluster.resumeMetadata(1)
             try await cluster.eventually("1 is in sync again") {
                 try cluster.partition(id).isr.sorted() == [1, 2, 3]
             }
@@ -191,7 +191,7 @@ struct ReplicaManagerTests {
     }
 
     @Test("B10: a topic deleted while a broker is down is deleted there when it returns")
-    func aTopicDeletedMeanwhileGoesOnReturn() async throws {
+    func aTopicDeletedDuringDowntimeIsDeletedAtRestart() async throws {
         try await ReplicaCluster.run { cluster in
             let doomed = try cluster.createTopic("doomed")
             _ = try cluster.createTopic("kept")
@@ -295,7 +295,7 @@ struct ReplicaManagerTests {
             try await cluster.start(1)
             let id = TopicPartition(topic: topic, partition: 0)
             try await cluster.eventually("it is reported") {
-                cluster.reports(of: id, by: 1).last == .damaged
+                cluster.reports(of: id, by: 1).last == .corrupt
             }
             let manager = try cluster.manager(1)
             let stray = try #require(try manager.disks.disks[0].directory.strays().first)
@@ -311,7 +311,7 @@ struct ReplicaManagerTests {
         }
     }
 
-    @Test func everythingIsThereAfterAllHaveStopped() async throws {
+    @Test func recordsSurviveARestartOfAllBrokers() async throws {
         try await ReplicaCluster.run { cluster in
             _ = try cluster.createTopic("t")
             for number in 0..<10 {
@@ -364,7 +364,7 @@ struct ReplicaManagerTests {
     @Test(
         "P14: batches validated on a worker keep their connection's order, and block no other connection"
     )
-    func batchesThatAreLongToUnpackKeepTheirOrder() async throws {
+    func batchesThatAreSlowToDecompressKeepTheirOrder() async throws {
         func batch(_ value: ByteBuffer, _ sequence: Int32) -> ByteBuffer {
             var builder = RecordBatchBuilder()
             (builder.producerID, builder.producerEpoch, builder.baseSequence) = (7, 0, sequence)
@@ -391,7 +391,7 @@ struct ReplicaManagerTests {
     }
 
     @Test("S4: only the corrupt replica goes offline, and reports the reason")
-    func aDamagedReplicaAloneGoesOffline() async throws {
+    func onlyTheCorruptReplicaGoesOffline() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             _ = try cluster.createTopic("bad", replicas: [1])
             _ = try cluster.createTopic("good", replicas: [1])

@@ -28,7 +28,7 @@ struct ReplicaProducersTests {
         return builder.finish()
     }
 
-    private func refusal(_ body: () async throws -> ProduceOutcome) async -> ErrorCode? {
+    private func rejection(_ body: () async throws -> ProduceOutcome) async -> ErrorCode? {
         do {
             _ = try await body()
             return nil
@@ -38,7 +38,7 @@ struct ReplicaProducersTests {
     }
 
     /// E1, E2, T1, T3.
-    @Test func repeatedBatchesAreAnsweredWithTheirFirstOffsetByEveryLeader() async throws {
+    @Test func duplicatesGetTheirOriginalOffsetFromEveryLeader() async throws {
         try await ReplicaCluster.run { cluster in
             let id = TopicPartition(topic: try cluster.createTopic("t"), partition: 0)
             _ = try await cluster.produce(["before"], to: "t", at: 1)
@@ -54,7 +54,7 @@ struct ReplicaProducersTests {
                 let again = try await cluster.produce(
                     batch(sequence: 0, ["a", "b"]), to: "t", at: leader)
                 #expect(again == ProduceOutcome(baseOffset: 1, count: 2))
-                let gap = await refusal {
+                let gap = await rejection {
                     try await cluster.produce(batch(sequence: 9, ["z"]), to: "t", at: leader)
                 }
                 #expect(gap == .outOfOrderSequenceNumber)
@@ -76,7 +76,7 @@ struct ReplicaProducersTests {
             let next = try await cluster.produce(
                 batch(7, 1, sequence: 0, ["e"]), to: "t", at: 3)
             #expect(next.baseOffset == 5)
-            let stale = await refusal {
+            let stale = await rejection {
                 try await cluster.produce(batch(sequence: 4, ["z"]), to: "t", at: 3)
             }
             #expect(stale == .invalidProducerEpoch)
@@ -84,10 +84,10 @@ struct ReplicaProducersTests {
     }
 
     /// T2.
-    @Test func anUnknownProducerIsRefusedOnlyByAPartitionThatNeverHadARecord() async throws {
+    @Test func anUnknownProducerIsRejectedOnlyByAPartitionThatNeverHadARecord() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             _ = try cluster.createTopic("t", replicas: [1])
-            let early = await refusal {
+            let early = await rejection {
                 try await cluster.produce(batch(sequence: 1, ["b"]), to: "t", at: 1)
             }
             #expect(early == .unknownProducerID)
@@ -99,7 +99,7 @@ struct ReplicaProducersTests {
     }
 
     /// T2.
-    @Test func theSecondBatchOfAnUnknownProducerWaitsForARefusedFirstOne() async throws {
+    @Test func theSecondBatchOfAnUnknownProducerWaitsForARejectedFirstOne() async throws {
         try await ReplicaCluster.run(brokers: [1, 2]) { cluster in
             let id = TopicPartition(
                 topic: try cluster.createTopic("t", replicas: [1, 2]), partition: 0)
@@ -114,10 +114,11 @@ struct ReplicaProducersTests {
                     refused.completeWith($0.mapError { $0 })
                 }
             }
-            #expect(await refusal { try await refused.futureResult.get() } == .notLeaderOrFollower)
+            #expect(
+                await rejection { try await refused.futureResult.get() } == .notLeaderOrFollower)
             cluster.elect(2, isr: [1, 2], of: id)
             #expect(
-                await refusal { try await cluster.produce(second, to: "t", at: 2) }
+                await rejection { try await cluster.produce(second, to: "t", at: 2) }
                     == .notEnoughReplicas)
             _ = try await cluster.produce(first, to: "t", at: 2)
             _ = try await cluster.produce(second, to: "t", at: 2)
@@ -125,18 +126,18 @@ struct ReplicaProducersTests {
         }
     }
 
-    @Test func aRepeatedBatchIsAnsweredOnlyOnceItIsCommitted() async throws {
+    @Test func aDuplicateIsAcknowledgedOnlyOnceItIsCommitted() async throws {
         try await ReplicaCluster.run(maxReplicaLag: .seconds(300)) { cluster in
             _ = try cluster.createTopic("t")
             _ = try await cluster.produce(["before"], to: "t", at: 1)
-            try await cluster.cut(2, 1)
-            try await cluster.cut(3, 1)
-            let first = await refusal {
+            try await cluster.block(2, 1)
+            try await cluster.block(3, 1)
+            let first = await rejection {
                 try await cluster.produce(
                     batch(sequence: 0, ["a"]), to: "t", at: 1, timeout: .milliseconds(50))
             }
             #expect(first == .requestTimedOut)
-            let second = await refusal {
+            let second = await rejection {
                 try await cluster.produce(
                     batch(sequence: 0, ["a"]), to: "t", at: 1, timeout: .milliseconds(50))
             }
@@ -147,15 +148,15 @@ struct ReplicaProducersTests {
                 try await cluster.status("t", at: 1).end == 3
             }
             async let repeated = cluster.produce(batch(sequence: 0, ["a"]), to: "t", at: 1)
-            try await cluster.cut(2, 1, false)
-            try await cluster.cut(3, 1, false)
+            try await cluster.block(2, 1, false)
+            try await cluster.block(3, 1, false)
             #expect(try await repeated.baseOffset == 1)
             #expect(try await later.baseOffset == 2)
             #expect(try await cluster.consume("t", at: 1) == ["before", "a", "b"])
         }
     }
 
-    @Test func onlyWhoHasBeenIdleAllAlongIsForgotten() {
+    @Test func onlyContinuouslyIdleProducersExpire() {
         let start = MonotonicTime.zero + .seconds(1_000_000)
         var expiry = ProducerExpiry(expiration: .seconds(800), end: 50, now: start)
         #expect(expiry.nextPass == start + .seconds(100))
@@ -173,7 +174,7 @@ struct ReplicaProducersTests {
     @Test func noTransactionBeginsWithoutACoordinator() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             _ = try cluster.createTopic("t", replicas: [1])
-            let code = await refusal {
+            let code = await rejection {
                 try await cluster.produce(
                     batch(sequence: 0, ["a"], transactional: true), to: "t", at: 1)
             }
@@ -184,7 +185,7 @@ struct ReplicaProducersTests {
     }
 
     /// T10.
-    @Test func readersOfCommittedTransactionsSeeNothingElse() async throws {
+    @Test func readCommittedSeesOnlyCommittedTransactions() async throws {
         try await ReplicaCluster.run(brokers: [1, 2]) { cluster in
             _ = try cluster.createTopic("t", replicas: [1, 2])
             _ = try await cluster.produce(["before"], to: "t", at: 1)
@@ -279,7 +280,7 @@ struct ReplicaProducersTests {
             }
 
             // The result survives a round trip through the wire format.
-            let answer = outcome.pieces.reduce(into: ByteBuffer()) {
+            let answer = outcome.buffers.reduce(into: ByteBuffer()) {
                 $0.writeImmutableBuffer($1)
             }
             let response = try PayloadEncoding.protobuf.decode(WireFetchResponse.self, from: answer)

@@ -215,7 +215,7 @@ struct ReplicaPurgeTests {
                 replica.setRole(.idle)
                 replica.restore(highWatermark: 5)
                 replica.add(loader)
-                replica.take(try #require(replica.assignment))
+                replica.assumeRole(try #require(replica.assignment))
             }
             try await cluster.eventually("it has read up to there") {
                 loader.end.withLock { $0 } == 5

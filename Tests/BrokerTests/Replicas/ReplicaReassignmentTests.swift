@@ -58,7 +58,7 @@ struct ReplicaReassignmentTests {
     }
 
     @Test("A broker that was down when its replica was removed deletes the log at startup")
-    func aLogGoesAtTheNextStart() async throws {
+    func aLogIsDeletedAtTheNextStart() async throws {
         try await ReplicaCluster.run(maxReplicaLag: .seconds(1)) { cluster in
             let topic = try cluster.createTopic("t", replicas: [1, 2])
             let id = TopicPartition(topic: topic, partition: 0)

@@ -5,7 +5,7 @@ import Essentials
 
 extension ReplicaReport {
     /// The response of a controller that accepts every report.
-    var accepted: [ReplicaReportAnswer] {
-        replicas.map { ReplicaReportAnswer(id: $0.id) }
+    var accepted: [ReplicaReportResult] {
+        replicas.map { ReplicaReportResult(id: $0.id) }
     }
 }

@@ -11,7 +11,7 @@ import Testing
 @Suite("Replicas change their roles")
 struct ReplicaRoleTests {
     @Test("A flush in progress when the leader epoch changes is still reported to the leader")
-    func aFlushAcrossEpochsIsMadeKnown() async throws {
+    func aFlushAcrossEpochsIsReported() async throws {
         // No replica may leave the ISR meanwhile.
         try await ReplicaCluster.run(maxReplicaLag: .seconds(300)) { cluster in
             let id = TopicPartition(topic: try cluster.createTopic("t"), partition: 0)
@@ -43,7 +43,7 @@ struct ReplicaRoleTests {
         }
     }
 
-    @Test func readersThatHaveGivenUpAreClearedAway() async throws {
+    @Test func cancelledReadersAreRemoved() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             _ = try cluster.createTopic("t", replicas: [1])
             _ = try await cluster.produce(["x"], to: "t", at: 1)

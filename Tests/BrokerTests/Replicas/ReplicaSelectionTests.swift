@@ -52,7 +52,7 @@ import Testing
         }
     }
 
-    @Test func aLeaderThatHasMuchMoreToDoSendsReadersToOtherRacks() {
+    @Test func anOverloadedLeaderSendsReadersToOtherRacks() {
         let served: [NodeID: Int64] = [1: 500_000_000]
         let spread = shares(selection(.adaptive, served: served), "elsewhere")
         #expect(spread.count == 4)
@@ -60,7 +60,7 @@ import Testing
         #expect(shares(selection(.rackAware, served: served), "elsewhere") == [1: 1000])
     }
 
-    @Test func whatIsServedIsAnAverageOfTheLastSeconds() {
+    @Test func servedBytesIsAMovingAverage() {
         let start = MonotonicTime(nanoseconds: 1_000_000_000_000)
         let served = ServedBytes(now: start)
         var rates: [Int64] = []
@@ -74,7 +74,7 @@ import Testing
         #expect(served.rate(now: start + .seconds(80)) == 1000)
     }
 
-    @Test func aLeaderNamesAReplicaOnlyToReadersThatTellTheirRack() async throws {
+    @Test func onlyReadersThatSendTheirRackGetAPreferredReplica() async throws {
         try await ReplicaCluster.run { cluster in
             let topic = try cluster.createTopic("t")
             _ = try await cluster.produce(["first"], to: "t", at: 1)

@@ -13,7 +13,7 @@ import Testing
 
 @Suite("Replicas take the broker's settings")
 struct ReplicaSettingsTests {
-    @Test func whatTheBrokerIsConfiguredWithHoldsForTopicsWithoutTheirOwn() async throws {
+    @Test func brokerSettingsAreTheDefaultsOfTopics() async throws {
         var configuration = NodeConfiguration()
         configuration.nodeID = 1
         configuration.flushPolicy = .os
@@ -63,7 +63,7 @@ struct ReplicaSettingsTests {
         }
     }
 
-    @Test func logsAreLaidOutAndCleanedAsTheBrokersFileAndThenTheTopicSay() async throws {
+    @Test func topicConfigsOverrideTheBrokersLogSettings() async throws {
         var configuration = NodeConfiguration()
         configuration.nodeID = 1
         configuration.segmentAge = .seconds(60)
@@ -107,7 +107,7 @@ struct ReplicaSettingsTests {
         #expect(settings().retention == nil)
     }
 
-    @Test func howFarTimestampsMayBeOffHasNoTrapsAtItsEnds() {
+    @Test func timestampLimitsDoNotOverflow() {
         func range(_ before: Int64, _ after: Int64, at now: Int64) -> ClosedRange<Int64>? {
             let settings = TimestampSettings(beforeMax: before, afterMax: after)
             guard case .create(let range) = settings.rule(at: now) else { return nil }

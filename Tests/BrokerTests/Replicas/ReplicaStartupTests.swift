@@ -44,7 +44,7 @@ import Testing
                 clusterID: "c", node: NodeConfiguration(nodeID: Self.broker),
                 logDirectories: [directory]),
             fileSystem: fileSystem, eventLoops: [group.next()], controlLoop: group.next(),
-            connectToLeader: ReplicaFetchDoor.connect(logger: logger),
+            connectToLeader: ReplicaFetchHandler.connect(logger: logger),
             alterPartition: { _ in [:] },
             reportReplicas: { $0.accepted },
             logger: logger)
@@ -227,7 +227,7 @@ import Testing
         let disk = FaultyDisk()
         try await withManager(in: directory, fileSystem: disk) { manager in
             disk.hold { $0.path.contains("/led-0/") && $0.isOfLogFile }
-            try await manager.controlLoop.submit { manager.doubtMetadata() }.get()
+            try await manager.controlLoop.submit { manager.markMetadataStale() }.get()
             try await apply(try imageAfterACrash(own, led), to: manager)
             try await untilOpened("own", manager)
             #expect(try await !isReady(manager))
@@ -239,7 +239,7 @@ import Testing
     }
 
     @Test("A log that can't be opened does not keep a broker from serving the others")
-    func damagedLog() async throws {
+    func corruptLog() async throws {
         let directory = NSTemporaryDirectory() + "startup-\(UniqueID.random())"
         try FileManager.default.createDirectory(
             atPath: directory, withIntermediateDirectories: true)

@@ -29,7 +29,7 @@ struct ReplicaStorageTests {
         }
     }
 
-    @Test func theFileThatSaysWhoseALogIsIsWrittenAgain() async throws {
+    @Test func partitionMetadataFileIsRewritten() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             _ = try cluster.createTopic("t", replicas: [1])
             _ = try await cluster.produce(["x"], to: "t", at: 1)

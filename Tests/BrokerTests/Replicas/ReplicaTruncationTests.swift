@@ -25,7 +25,7 @@ import Testing
     }
 
     private func diverge(_ cluster: ReplicaCluster, _ id: TopicPartition) async throws {
-        cluster.deafen(1)
+        cluster.pauseMetadata(1)
         cluster.elect(2, isr: [2, 3], of: id)
         try await cluster.eventually("2 leads") { try await cluster.status("t", at: 2).isLeader }
         for number in 0..<5 {
@@ -42,7 +42,7 @@ import Testing
         #expect(try cluster.segments("t", at: 1) == cluster.segments("t", at: 2))
     }
 
-    @Test func aLoopGoesOnWhileALogOfItsIsCut() async throws {
+    @Test func truncationDoesNotBlockTheEventLoop() async throws {
         let disk = FaultyDisk.withColdLogs()
         try await withSuffix(fileSystem: disk) { cluster, id in
             defer { disk.release() }
@@ -50,7 +50,7 @@ import Testing
             _ = try cluster.createTopic("u", replicas: [1], partitions: 6)
             try await diverge(cluster, id)
             disk.hold { $0.operation == "truncate" && $0.path.contains("/t-0/") }
-            cluster.listen(1)
+            cluster.resumeMetadata(1)
             try await cluster.eventually("the truncation has started") { disk.heldCount == 1 }
             for partition in 0..<Int32(6) {
                 _ = try await cluster.produce(["on"], to: "u", partition: partition, at: 1)
@@ -62,7 +62,7 @@ import Testing
     }
 
     @Test("D6: a corrupt batch that a truncation finds is reported and refetched")
-    func damageBelowTheCut() async throws {
+    func corruptionBelowTheTruncationOffset() async throws {
         try await withSuffix { cluster, id in
             try await diverge(cluster, id)
             let name = try #require(try cluster.segments("t", at: 1).keys.first)
@@ -72,16 +72,16 @@ import Testing
             try handle.seek(toOffset: 16)
             try handle.write(contentsOf: Data([9]))
             try handle.close()
-            cluster.listen(1)
+            cluster.resumeMetadata(1)
             try await cluster.eventually("it is reported") {
-                cluster.reports(of: id, by: 1).contains(.damaged)
+                cluster.reports(of: id, by: 1).contains(.corrupt)
             }
             try await untilInSync(cluster, id)
         }
     }
 
     @Test("D6: a batch with a leader epoch that never existed is corrupt, and is refetched")
-    func epochThatNeverWas() async throws {
+    func unknownLeaderEpoch() async throws {
         try await ReplicaCluster.run { cluster in
             let id = TopicPartition(topic: try cluster.createTopic("t"), partition: 0)
             _ = try await cluster.produce(["common"], to: "t", at: 1)
@@ -109,7 +109,7 @@ import Testing
     }
 
     @Test("C10, L18: a replica reports the committed records that an unclean election has lost")
-    func anUncleanElectionIsPaidForInTheOpen() async throws {
+    func anUncleanElectionReportsLostRecords() async throws {
         try await ReplicaCluster.run { cluster in
             let id = TopicPartition(topic: try cluster.createTopic("t"), partition: 0)
             _ = try await cluster.produce(["common"], to: "t", at: 1)

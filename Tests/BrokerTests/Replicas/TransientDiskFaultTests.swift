@@ -113,7 +113,7 @@ import Testing
             cluster.elect(1, isr: [1], of: id)
             try await cluster.awaitLeader(1, of: id)
             #expect(try await cluster.consume("t", at: 1) == values)
-            #expect(!cluster.reports(of: id, by: 1).contains(.damaged) && !isMarked(cluster))
+            #expect(!cluster.reports(of: id, by: 1).contains(.corrupt) && !isMarked(cluster))
             #expect(try findings(cluster) == [])
         }
     }
@@ -174,18 +174,18 @@ import Testing
     }
 
     @Test("S16: a leader drops its unsynced records, and never resumes leading in the same epoch")
-    func noSecondLifeInOneEpoch() async throws {
+    func neverLeadsAgainInTheSameEpoch() async throws {
         try await withRecords(replicas: [1]) { cluster, id in
             let manager = try cluster.manager(1)
             let replica = try #require(manager.replica(id))
-            cluster.deafen(1)
+            cluster.pauseMetadata(1)
             fail("sync", times: 1, in: cluster)
             await #expect(throws: Failure.self) { try await cluster.produce(["?"], to: "t", at: 1) }
             try await cluster.eventually("it has twice declined to open its log") {
                 try await replica.eventLoop.submit { replica.reopener.failures >= 3 }.get()
             }
             #expect(!cluster.reports(of: id, by: 1).contains(.online))
-            cluster.listen(1)
+            cluster.resumeMetadata(1)
             try await awaitOnline(id, in: cluster)
             cluster.elect(1, isr: [1], of: id)
             try await cluster.awaitLeader(1, of: id)
@@ -206,7 +206,7 @@ import Testing
             }
             try cluster.manager(1).disks.disks[0].directory.health.fail("a sync failed")
             try await awaitOnline(id, in: cluster)
-            #expect(cluster.reports(of: id, by: 1).contains(.damaged) == isLastSegmentLost)
+            #expect(cluster.reports(of: id, by: 1).contains(.corrupt) == isLastSegmentLost)
             cluster.elect(1, isr: [1], of: id)
             try await cluster.awaitLeader(1, of: id)
             #expect(try await cluster.consume("t", at: 1) == Array(values.prefix(kept)))

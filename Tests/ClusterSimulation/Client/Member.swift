@@ -20,7 +20,7 @@ struct Member {
         configuration.autoCommitInterval = nil
         configuration.sessionTimeout = .seconds(sessionTimeout)
         configuration.rebalanceTimeout = .seconds(3 * sessionTimeout)
-        configuration.onPartitionChange = { _, change in
+        configuration.onRebalance = { _, change in
             let (word, partitions) =
                 switch change {
                 case .assigned(let partitions): ("assigned", partitions)
@@ -35,7 +35,7 @@ struct Member {
                 client: client, group: group, topics: [topic], configuration: configuration)
             do {
                 while true {
-                    let records = try await consumer.nextRecords(upTo: 50, within: .seconds(1))
+                    let records = try await consumer.poll(maxRecords: 50, timeout: .seconds(1))
                     guard !records.isEmpty else { continue }
                     say(records)
                     await commit(records, consumer)

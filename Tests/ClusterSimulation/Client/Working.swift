@@ -3,18 +3,18 @@ import NIOCore
 
 /// A share consumer that accepts most records and releases some.
 struct Working {
-    let worker: Worker
+    let worker: ShareConsumer
 
     init(_ arguments: Arguments) throws {
-        worker = Worker(
+        worker = ShareConsumer(
             client: try arguments.client(), group: "queue", topics: [try arguments.text("topic")])
     }
 
     func run() async throws {
         while true {
             do {
-                let verdicts = try await worker.acquire(upTo: 20).map {
-                    ($0, Int.random(in: 0..<10) == 0 ? Verdict.release() : .accept)
+                let verdicts = try await worker.acquire(maxRecords: 20).map {
+                    ($0, Int.random(in: 0..<10) == 0 ? AcknowledgeType.release() : .accept)
                 }
                 guard !verdicts.isEmpty else { continue }
                 func tell(_ word: String, but refused: [Int: MillraceError] = [:]) {

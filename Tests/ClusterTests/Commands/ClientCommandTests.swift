@@ -4,7 +4,7 @@ import Testing
 extension ClusterTests {
     /// Output and exit codes of client commands, against healthy and unhealthy clusters.
     @Suite struct ClientCommandTests {
-        @Test func answersAreTrueAndWrongOffsetsAreFailures() async throws {
+        @Test func outputIsAccurateAndInvalidOffsetsFail() async throws {
             try await Cluster.with { cluster in
                 let first = try await cluster.millrace("topic", "create", "t")
                 #expect(first.hasPrefix("Created topic t"))
@@ -71,7 +71,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func producingToAClusterThatIsSilentSaysSoAndEndsWithOneInterruption() async throws {
+        @Test func produceReportsAnUnresponsiveClusterAndExitsOnOneInterrupt() async throws {
             try await Cluster.with { cluster in
                 try await cluster.millrace("topic", "create", "t")
                 let producer = try cluster.begin("produce", "t")
@@ -98,7 +98,7 @@ extension ClusterTests {
         }
 
         @Test(arguments: [1001, 2])
-        func aNodeGetsBackTheFileThatSaysWhoseItsLogsAre(id: Int) async throws {
+        func aNodeRestoresItsIdentityFile(id: Int) async throws {
             try await Cluster.with(controllers: 3, brokers: 2) { cluster in
                 try await cluster.millrace("topic", "create", "t")
                 let node = try cluster.node(id)
@@ -117,7 +117,7 @@ extension ClusterTests {
         }
 
         @Test(arguments: [SIGHUP, SIGUSR1, SIGUSR2])
-        func signalsThatMeanNothingToANodeEndNone(signal: Int32) async throws {
+        func unusedSignalsAreIgnored(signal: Int32) async throws {
             try await Cluster.with { cluster in
                 for node in try cluster.nodes() {
                     try cluster.send(signal, to: node.id)

@@ -57,7 +57,7 @@ extension ClusterTests {
             #expect(answer.status == 200, "\(answer)")
         }
 
-        @Test func aGroupGoesOnWhereItWasAndWhereItIsTold() async throws {
+        @Test func aGroupResumesFromCommittedAndResetOffsets() async throws {
             try await Cluster.with { cluster in
                 try await cluster.millrace("topic", "create", "t")
                 try await produce((0..<10).map { "\($0)" }, to: "t", cluster)
@@ -115,7 +115,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func aMemberThatIsInterruptedHasCommittedWhatItWroteAndLeavesAtOnce() async throws {
+        @Test func anInterruptedMemberCommitsItsOutputAndLeavesImmediately() async throws {
             try await Cluster.with { cluster in
                 try await cluster.millrace("topic", "create", "t")
                 try await produce(["a", "b"], to: "t", cluster)
@@ -134,7 +134,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func recordsAreWrittenByATemplateAndChosenByTopicTimeAndHeader() async throws {
+        @Test func recordsAreFormattedByATemplateAndFilteredByTopicTimeAndHeader() async throws {
             try await Cluster.with { cluster in
                 for topic in ["log-a", "log-b", "other"] {
                     try await cluster.millrace("topic", "create", topic)

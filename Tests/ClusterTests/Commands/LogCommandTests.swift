@@ -33,13 +33,13 @@ extension ClusterTests {
             return (result.exitCode, result.output)
         }
 
-        @Test func aFileThatIsNotThereIsSaidToBeMissing() async throws {
+        @Test func aMissingFileIsReported() async throws {
             let result = try await log("dump", "nope.log", in: URL(filePath: "/"))
             #expect(result.exitCode == 1)
             #expect(result.output == "nope.log: No such file or directory\n")
         }
 
-        @Test func recordsAreDeletedOnEveryReplicaAndTheFilesTellSo() async throws {
+        @Test func recordsAreDeletedFromTheFilesOfEveryReplica() async throws {
             try await Cluster.with(brokers: 3) { cluster in
                 try await cluster.millrace("topic", "create", "t", "--replication-factor", "3")
                 let producer = try cluster.begin("produce", "t")

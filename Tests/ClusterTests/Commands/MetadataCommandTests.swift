@@ -121,7 +121,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func aBrokerThatIsGoneIsForgottenAndFeaturesAreShown() async throws {
+        @Test func aStoppedBrokerIsUnregisteredAndFeaturesAreShown() async throws {
             try await Cluster.with(brokers: 2) { cluster in
                 let serving = try await cluster.failure("cluster", "unregister", "2")
                 #expect(serving.contains("INVALID_REQUEST"), "\(serving)")

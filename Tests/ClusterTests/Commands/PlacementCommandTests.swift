@@ -21,7 +21,7 @@ extension ClusterTests {
             try await cluster.describe("t").partitions.map(\.replicas)
         }
 
-        @Test func anOperatorPlacesPartitionsAndFindsThoseThatLackSomething() async throws {
+        @Test func anOperatorAssignsReplicasAndListsUnhealthyPartitions() async throws {
             // Disable automatic balancing, so that only commands cause changes.
             let settings = ["auto.balance.enable=false", "auto.leader.rebalance.enable=false"]
             try await Cluster.with(brokers: 3, settings: settings) { cluster in

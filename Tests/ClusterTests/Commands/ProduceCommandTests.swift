@@ -24,7 +24,7 @@ extension ClusterTests {
             }.sorted()
         }
 
-        @Test func aTopicIsCopiedWithEverythingThatItsRecordsHave() async throws {
+        @Test func copyingATopicPreservesAllRecordFields() async throws {
             try await Cluster.with { cluster in
                 for topic in ["old", "new"] {
                     try await cluster.millrace("topic", "create", topic, "--partitions", "3")
@@ -54,7 +54,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func recordsEndWhereTheSeparatorSaysAndErrorsNameTheLine() async throws {
+        @Test func inputIsSplitAtTheSeparatorAndErrorsNameTheLine() async throws {
             try await Cluster.with { cluster in
                 try await cluster.millrace("topic", "create", "t")
                 let sent = try await produce(

@@ -17,7 +17,7 @@ extension ClusterTests {
             try await cluster.quorum().voters.map(\.id).sorted()
         }
 
-        @Test func aFourthControllerVotesOnceItIsAddedAndNoMoreOnceItIsRemoved() async throws {
+        @Test func aFourthControllerCanBeAddedAndRemovedAsAVoter() async throws {
             try await Cluster.with(controllers: 3) { cluster in
                 let fourth = try await cluster.startController(1004)
                 let added = try await cluster.millrace("quorum", "add-voter", fourth.voter)
@@ -53,7 +53,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func aControllerThatDoesNotRunIsNoVoter() async throws {
+        @Test func aStoppedControllerCannotBeAddedAsAVoter() async throws {
             try await Cluster.with { cluster in
                 let message = try await cluster.failure(
                     "quorum", "add-voter", "7@127.0.0.1:1", "--timeout", "2")

@@ -67,7 +67,7 @@ extension ClusterTests {
             #expect(result.output.isEmpty)
         }
 
-        @Test func aCommandsOwnOptionsComeBeforeThoseOfSecurity() async throws {
+        @Test func commandOptionsAreListedBeforeSecurityOptions() async throws {
             let directory = try Cluster.temporaryDirectory()
             defer { try? FileManager.default.removeItem(at: directory) }
             let help = try await Cluster.run("topic", "describe", "--help", in: directory)
@@ -91,7 +91,7 @@ extension ClusterTests {
                 in: directory)
         }
 
-        @Test func aControllerSaysHowItsQuorumBeginsAndABrokerDoesNot() async throws {
+        @Test func onlyControllersAreFormattedWithAnInitialQuorum() async throws {
             let directory = try Cluster.temporaryDirectory()
             defer { try? FileManager.default.removeItem(at: directory) }
             let silent = try await format("a", in: directory)
@@ -121,7 +121,7 @@ extension ClusterTests {
                     in: directory) == "6")
         }
 
-        @Test func aBrokerIsFormattedForAClusterThatThereIs() async throws {
+        @Test func aBrokerIsFormattedForAnExistingCluster() async throws {
             let directory = try Cluster.temporaryDirectory()
             defer { try? FileManager.default.removeItem(at: directory) }
             let stray = try await format("a", role: "broker", in: directory)
@@ -133,7 +133,7 @@ extension ClusterTests {
             #expect(joining.exitCode == 0, "\(joining.errors)")
         }
 
-        @Test func aDirectoryWithLogsIsNotFormattedAnew() async throws {
+        @Test func aDirectoryWithLogsIsNotReformatted() async throws {
             let directory = try Cluster.temporaryDirectory()
             defer { try? FileManager.default.removeItem(at: directory) }
             let folder = directory.appendingPathComponent("a/t-0")

@@ -23,7 +23,7 @@ final class Cluster {
 
     let directory: URL
     /// The network namespace; `nil` for the host network.
-    let network: OwnNetwork?
+    let network: NetworkNamespace?
     let port: Int
     private let controllers: Int
     private let brokers: Int
@@ -35,7 +35,7 @@ final class Cluster {
     private var restarted: [Int: RunningProcess] = [:]
 
     private init(
-        directory: URL, network: OwnNetwork?, port: Int, controllers: Int, brokers: Int,
+        directory: URL, network: NetworkNamespace?, port: Int, controllers: Int, brokers: Int,
         logDirs: Int, settings: [String]
     ) throws {
         self.directory = directory
@@ -59,7 +59,7 @@ final class Cluster {
         defer { try? FileManager.default.removeItem(at: directory) }
         let cluster = try Cluster(
             directory: directory,
-            network: hasOwnNetwork ? try await OwnNetwork(in: directory) : nil,
+            network: hasOwnNetwork ? try await NetworkNamespace(in: directory) : nil,
             port: try freePorts(max(controllers, brokers)),
             controllers: controllers, brokers: brokers, logDirs: logDirs, settings: settings)
         do {
@@ -77,7 +77,7 @@ final class Cluster {
     // MARK: Starting and stopping
 
     private static func startDev(
-        directory: URL, network: OwnNetwork?, port: Int, controllers: Int, brokers: Int,
+        directory: URL, network: NetworkNamespace?, port: Int, controllers: Int, brokers: Int,
         logDirs: Int, settings: [String]
     ) throws -> RunningProcess {
         try start(
@@ -90,7 +90,7 @@ final class Cluster {
 
     /// Starts the binary under test in the cluster's network.
     private static func start(
-        _ arguments: [String], as user: Int? = nil, in directory: URL, _ network: OwnNetwork?
+        _ arguments: [String], as user: Int? = nil, in directory: URL, _ network: NetworkNamespace?
     ) throws -> RunningProcess {
         guard let network else { return try RunningProcess(binary, arguments, in: directory) }
         return try RunningProcess(

@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 /// The response to a JSON request sent with the system's `curl`.
-struct CurlAnswer {
+struct CurlResponse {
     var status: Int
     var body: [String: Any]
 
@@ -17,7 +17,7 @@ struct CurlAnswer {
 
 extension Cluster {
     /// - Parameter broker: The broker to send the request to, counted from 1.
-    func curl(_ method: String, _ json: String, broker: Int = 1) async throws -> CurlAnswer {
+    func curl(_ method: String, _ json: String, broker: Int = 1) async throws -> CurlResponse {
         let body = directory.appendingPathComponent("request.json")
         try Data(json.utf8).write(to: body)
         let result = try await RunningProcess.run(
@@ -34,6 +34,6 @@ extension Cluster {
         let end = try #require(result.output.lastIndex(of: "\n"))
         let status = try #require(Int(result.output[result.output.index(after: end)...]))
         let object = try JSONSerialization.jsonObject(with: Data(result.output[..<end].utf8))
-        return CurlAnswer(status: status, body: try #require(object as? [String: Any]))
+        return CurlResponse(status: status, body: try #require(object as? [String: Any]))
     }
 }

@@ -34,7 +34,7 @@ import Testing
 
     // MARK: Replicas and leaders
 
-    @Test func aNewBrokerGetsItsShareWithAsFewMovesAsItTakes() {
+    @Test func newBrokerGetsItsShareWithTheFewestMoves() {
         let partitions = topic("t", (0..<12).map { [1, 2, 3].rotated(by: $0) })
         let plan = Balancer(brokers: brokers(4), partitions: partitions).plan()
         #expect(plan.reason == .uneven(4, .replicas, by: -1))
@@ -52,7 +52,7 @@ import Testing
         #expect(counts(partitions.applying(plan.moves)).replicas[4] == 2)
     }
 
-    @Test func whatIsEvenStaysAsItIs() {
+    @Test func balancedClusterNeedsNoMoves() {
         let partitions = topic("t", (0..<6).map { [1, 2, 3].rotated(by: $0) })
         let balancer = Balancer(brokers: brokers(3), partitions: partitions)
         #expect(balancer.plan() == Balancer.Plan())
@@ -123,14 +123,14 @@ import Testing
         #expect(moves.count { !$0.added.isEmpty } == 2)
     }
 
-    @Test func brokersThatTakeNothingAreLeftAlone() {
+    @Test func brokersThatTakeNoReplicasAreSkipped() {
         var all = brokers(4)
         all[3].takesReplicas = false
         let partitions = topic("t", (0..<12).map { [1, 2, 3].rotated(by: $0) })
         #expect(Balancer(brokers: all, partitions: partitions).plan() == Balancer.Plan())
     }
 
-    @Test func aPlanIsDoneInParts() {
+    @Test func planRespectsItsLimits() {
         let partitions = topic(
             "t", (0..<40).map { [1, 2].rotated(by: $0) }, load: PartitionLoad(size: 1 << 30))
         var limits = Balancer.Limits()
@@ -146,7 +146,7 @@ import Testing
 
     // MARK: Measured load
 
-    @Test func leadersMoveWhereClientsAreAndNothingIsCopied() {
+    @Test func trafficIsBalancedByLeaderMovesAlone() {
         let busy = PartitionLoad(size: 100, bytesIn: 10 << 20, bytesOut: 20 << 20, requests: 900)
         let quiet = PartitionLoad(size: 100)
         let partitions =
@@ -181,8 +181,8 @@ import Testing
 
     // MARK: Disks
 
-    private func disk(_ total: Int64, free: Int64) -> [DiskRoom] {
-        [DiskRoom(total: total << 30, free: free << 30)]
+    private func disk(_ total: Int64, free: Int64) -> [DiskSpace] {
+        [DiskSpace(total: total << 30, free: free << 30)]
     }
 
     @Test func nothingGoesToADiskThatWouldBeNearlyFull() {
@@ -217,7 +217,7 @@ import Testing
         #expect(after.moves.allSatisfy { !$0.added.contains(1) })
     }
 
-    @Test func aDiskFullOfOtherThingsMovesNothing() {
+    @Test func diskFullOfOtherDataCausesNoMoves() {
         var all = brokers(3)
         all[2].disks = disk(100, free: 5)
         let partitions = topic("t", (0..<12).map { [1, 2].rotated(by: $0) })
@@ -227,7 +227,7 @@ import Testing
     // MARK: Any cluster
 
     @Test("C15", arguments: 1...20)
-    func planKeepsToTheRulesAndComesToAnEnd(_ seed: Int) {
+    func planKeepsItsInvariantsAndConverges(_ seed: Int) {
         var random = SeededGenerator(seed: UInt64(seed))
         var cluster = RandomCluster(&random)
         let before = cluster.partitions
@@ -250,7 +250,7 @@ import Testing
     }
 
     @Test("C15", arguments: 1...6)
-    func aLoadThatVariesMovesNothingBackAndForth(_ seed: Int) {
+    func fluctuatingLoadCausesNoOscillation(_ seed: Int) {
         var random = SeededGenerator(seed: UInt64(seed))
         var cluster = RandomCluster(&random)
         for _ in 0..<60 { cluster.apply(cluster.plan().moves) }
@@ -305,7 +305,7 @@ private struct RandomCluster {
                     rack: racks > 0 ? "r\(Int.random(in: 0..<racks, using: &random))" : nil,
                     takesReplicas: Int.random(in: 0..<8, using: &random) > 0,
                     disks: [
-                        DiskRoom(
+                        DiskSpace(
                             total: total, free: total / 100 * .random(in: 3...95, using: &random))
                     ]))
         }

@@ -34,7 +34,7 @@ import Testing
         return cluster.commit(cluster.state.balanceLeaders(limit: 100, now: cluster.now))
     }
 
-    @Test mutating func leadersComeBackByThemselvesEverySoOften() throws {
+    @Test mutating func preferredLeadersAreElectedPeriodically() throws {
         #expect(balance(after: .seconds(4)) == 0)
         #expect(balance(after: .seconds(1)) == 4)
         #expect(cluster.image.leaderCount(of: 1) == 10)
@@ -42,7 +42,7 @@ import Testing
         #expect(balance() == 0)
     }
 
-    @Test mutating func thatCanBeSwitchedOff() throws {
+    @Test mutating func leaderRebalanceCanBeDisabled() throws {
         try set("auto.leader.rebalance.enable", "false")
         #expect(balance() == 0)
         try set("auto.leader.rebalance.enable", "true")
@@ -66,7 +66,7 @@ import Testing
         let outcomes = cluster.commit(try cluster.state.electLeaders(some))
         #expect(outcomes.map(\.leader) == [1, nil, nil])
         #expect(
-            outcomes.map(\.refusal?.code) == [nil, .electionNotNeeded, .unknownTopicOrPartition])
+            outcomes.map(\.failure?.code) == [nil, .electionNotNeeded, .unknownTopicOrPartition])
         let all = try cluster.state.electLeaders(ElectionRequest(kind: .preferred))
         #expect(all.elections.allSatisfy { $0.reason == .requested })
         #expect(cluster.commit(all).count == 3)
@@ -78,7 +78,7 @@ import Testing
         let request = ElectionRequest(
             kind: .preferred, partitions: [.init(topic: "t", partition: 0)])
         let outcome = cluster.commit(try cluster.state.electLeaders(request)).first
-        #expect(outcome?.refusal?.code == .preferredLeaderNotAvailable)
+        #expect(outcome?.failure?.code == .preferredLeaderNotAvailable)
         #expect(try cluster.partition("t").leader == 2)
     }
 
@@ -90,12 +90,12 @@ import Testing
         let request = ElectionRequest(
             kind: .unclean, partitions: [name], logEnds: [name: ends])
         #expect(
-            cluster.commit(try cluster.state.electLeaders(request)).first?.refusal?.code
+            cluster.commit(try cluster.state.electLeaders(request)).first?.failure?.code
                 == .electionNotNeeded)
         // Broker 3 was the last in sync, and does not return.
         for id in [1, 2, 3] as [NodeID] { cluster.kill(id) }
         #expect(
-            cluster.commit(try cluster.state.electLeaders(request)).first?.refusal?.code
+            cluster.commit(try cluster.state.electLeaders(request)).first?.failure?.code
                 == .eligibleLeadersNotAvailable)
         cluster.flushPolicy = .os
         try cluster.start(1)
@@ -108,7 +108,7 @@ import Testing
         #expect(refusal { _ = try cluster.state.electLeaders(.init(kind: .unclean)) } != nil)
     }
 
-    @Test mutating func everyElectionSaysWhy() throws {
+    @Test mutating func everyElectionRecordsItsReason() throws {
         func reasons(_ result: ControllerResult<some Sendable>) -> Set<ElectionReason?> {
             Set(
                 result.records.compactMap { record in

@@ -23,11 +23,11 @@ import Testing
     }
 
     @discardableResult
-    private mutating func tell(
+    private mutating func reportLoad(
         _ broker: NodeID, isComplete: Bool = true, epoch: BrokerEpoch? = nil,
         _ loads: [Int32: PartitionLoad] = [:]
     ) throws -> Bool {
-        try cluster.state.takeLoad(
+        try cluster.state.recordLoad(
             LoadReport(
                 broker: broker, epoch: epoch ?? cluster.epoch(broker), isComplete: isComplete,
                 disks: [],
@@ -44,8 +44,8 @@ import Testing
         while cluster.now < end {
             try cluster.pass(min(.seconds(1), end - cluster.now), alive: alive)
             for broker in alive {
-                let wantsAll = try tell(broker, isComplete: false)
-                if wantsAll { try tell(broker) }
+                let wantsAll = try reportLoad(broker, isComplete: false)
+                if wantsAll { try reportLoad(broker) }
             }
             problem = cluster.state.balanceProblem(now: cluster.now)
         }
@@ -54,7 +54,7 @@ import Testing
 
     private mutating func begin(_ problem: BalanceProblem?) throws -> [Balancer.Move] {
         let plan = try #require(problem).solve()
-        return cluster.commit(try cluster.state.begin(plan, now: cluster.now))
+        return cluster.commit(try cluster.state.startPlan(plan, now: cluster.now))
     }
 
     private mutating func set(_ name: String, _ value: String) throws {
@@ -63,17 +63,17 @@ import Testing
                 of: .clusterDefault, [.init(name: name, operation: .set(value))]))
     }
 
-    private var sentence: String { cluster.state.balanceSentence(now: cluster.now) }
+    private var balancerStatus: String { cluster.state.balancerStatus(now: cluster.now) }
 
     // MARK: When moves start
 
     @Test mutating func aNewBrokerGetsReplicasOnceItHasBeenThereForAWhile() throws {
         #expect(try wait(.seconds(19)) == nil)
-        #expect(sentence.contains("no broker has joined or left"))
+        #expect(balancerStatus.contains("no broker has joined or left"))
         let moves = try begin(try wait(.seconds(2)))
         #expect(moves.reduce(0) { $0 + $1.added.count } == 9)
         #expect(moves.allSatisfy { $0.added == [4] || $0.added.isEmpty })
-        #expect(sentence.hasPrefix("9 partitions are being reassigned because broker 4"))
+        #expect(balancerStatus.hasPrefix("9 partitions are being reassigned because broker 4"))
         // No other move starts meanwhile.
         #expect(try wait(.seconds(30)) == nil)
         for number in 0..<12 as Range<Int32> {
@@ -84,13 +84,13 @@ import Testing
         #expect(cluster.image.replicaCount(of: 4) == 9)
         let next = try begin(try wait(.seconds(1)))
         #expect(next.isEmpty)
-        #expect(sentence == "The load is balanced.")
+        #expect(balancerStatus == "The load is balanced.")
     }
 
-    @Test mutating func thatCanBeSwitchedOff() throws {
+    @Test mutating func balancingCanBeDisabled() throws {
         try set("auto.balance.enable", "false")
         #expect(try wait(.seconds(30)) == nil)
-        #expect(sentence.contains("auto.balance.enable is false"))
+        #expect(balancerStatus.contains("auto.balance.enable is false"))
         try set("auto.balance.enable", "true")
         #expect(try wait(.seconds(1)) != nil)
     }
@@ -98,26 +98,26 @@ import Testing
     @Test mutating func nothingMovesWhileABrokerIsDownThatHasReplicas() throws {
         cluster.kill(3)
         #expect(try wait(.seconds(30), alive: [1, 2, 4]) == nil)
-        #expect(sentence == "Balancing is paused while broker 3 is down.")
+        #expect(balancerStatus == "Balancing is paused while broker 3 is down.")
         try cluster.heartbeat(3)
         cluster.kill(4)
         // A broker without replicas does not block balancing.
         #expect(try wait(.seconds(30), alive: [1, 2, 3]) != nil)
     }
 
-    @Test mutating func aNewControllerHearsAllBrokersFirst() throws {
+    @Test mutating func newControllerWaitsForAllLoadReports() throws {
         _ = try wait(.seconds(30))
         try cluster.failOver()
         let start = cluster.now
         while cluster.now < start + .seconds(25) {
             try cluster.pass(.seconds(1), alive: [1, 2, 3, 4])
-            for broker in [1, 2, 3] as [NodeID] { try tell(broker) }
+            for broker in [1, 2, 3] as [NodeID] { try reportLoad(broker) }
             #expect(cluster.state.balanceProblem(now: cluster.now) == nil)
         }
-        #expect(sentence == "Balancing is paused until broker 4 has reported its load.")
-        #expect(try tell(4, isComplete: false) == true)
+        #expect(balancerStatus == "Balancing is paused until broker 4 has reported its load.")
+        #expect(try reportLoad(4, isComplete: false) == true)
         #expect(cluster.state.balanceProblem(now: cluster.now) == nil)
-        #expect(try tell(4) == false)
+        #expect(try reportLoad(4) == false)
         #expect(cluster.state.balanceProblem(now: cluster.now) != nil)
     }
 
@@ -127,15 +127,15 @@ import Testing
         let other = ReassignmentRequest(
             topic: "t", partition: moved.partition, replicas: moved.from.reversed())
         cluster.commit(try cluster.state.reassign([other]))
-        let begun = cluster.commit(try cluster.state.begin(plan, now: cluster.now))
+        let begun = cluster.commit(try cluster.state.startPlan(plan, now: cluster.now))
         #expect(begun.count == plan.moves.count - 1)
         #expect(!begun.contains { $0.partition == moved.partition })
         // The whole plan is dropped while a reassignment is in progress.
-        let more = cluster.commit(try cluster.state.begin(plan, now: cluster.now))
+        let more = cluster.commit(try cluster.state.startPlan(plan, now: cluster.now))
         #expect(more.isEmpty)
     }
 
-    @Test mutating func aMoveToABrokerThatIsGoneForLongIsGivenUpUnlessAnOperatorWantsIt() throws {
+    @Test mutating func onlyAutomaticMovesToADeadBrokerAreCanceled() throws {
         _ = try begin(try wait(.seconds(21)))
         let own = cluster.image.reassigned.sorted()
         let wanted = try #require((0..<12).map { id($0) }.first { !own.contains($0) })
@@ -145,46 +145,46 @@ import Testing
         cluster.commit(try cluster.state.reassign([request]))
         cluster.kill(4)
         _ = try wait(.seconds(110), alive: [1, 2, 3])
-        let early = cluster.state.giveUpMoves(now: cluster.now)
+        let early = cluster.state.cancelStuckMoves(now: cluster.now)
         #expect(early == nil)
         _ = try wait(.seconds(11), alive: [1, 2, 3])
         // A cancellation that was not committed is retried.
-        let lost = cluster.state.giveUpMoves(now: cluster.now)
+        let lost = cluster.state.cancelStuckMoves(now: cluster.now)
         #expect(lost != nil)
-        let undone = cluster.state.giveUpMoves(now: cluster.now)
+        let undone = cluster.state.cancelStuckMoves(now: cluster.now)
         cluster.commit(try #require(undone))
         #expect(cluster.image.reassigned.sorted() == [wanted])
-        let again = cluster.state.giveUpMoves(now: cluster.now)
+        let again = cluster.state.cancelStuckMoves(now: cluster.now)
         #expect(again == nil)
     }
 
-    @Test mutating func aMoveToALogThatCannotBeUsedIsGivenUp() throws {
+    @Test mutating func moveToAnOfflineReplicaIsCanceled() throws {
         let moves = try begin(try wait(.seconds(21)))
         let moved = try #require(moves.first { !$0.added.isEmpty })
         let count = cluster.image.reassigned.count
         try cluster.report(4, .offline, [id(moved.partition)])
         _ = try wait(.seconds(100))
-        let undone = cluster.state.giveUpMoves(now: cluster.now)
+        let undone = cluster.state.cancelStuckMoves(now: cluster.now)
         cluster.commit(try #require(undone))
         #expect(cluster.image.reassigned.count == count - 1)
         #expect(cluster.image.partition(id(moved.partition))?.replicas == moved.from)
     }
 
-    @Test mutating func movesToABrokerWithoutRoomAreGivenUp() throws {
+    @Test mutating func movesToAFullBrokerAreCanceled() throws {
         _ = try begin(try wait(.seconds(21)))
         _ = try wait(.seconds(100))
-        let early = cluster.state.giveUpMoves(now: cluster.now)
+        let early = cluster.state.cancelStuckMoves(now: cluster.now)
         #expect(early == nil)
         let report = LoadReport(
             broker: 4, epoch: cluster.epoch(4), isComplete: false,
-            disks: [DiskRoom(total: 1 << 40, free: 1 << 20)], partitions: [])
-        _ = try cluster.state.takeLoad(report, now: cluster.now)
-        let undone = cluster.state.giveUpMoves(now: cluster.now)
+            disks: [DiskSpace(total: 1 << 40, free: 1 << 20)], partitions: [])
+        _ = try cluster.state.recordLoad(report, now: cluster.now)
+        let undone = cluster.state.cancelStuckMoves(now: cluster.now)
         cluster.commit(try #require(undone))
         #expect(cluster.image.reassigned.isEmpty)
     }
 
-    @Test mutating func whatAnOperatorEndsDoesNotBeginAgainAtOnce() throws {
+    @Test mutating func canceledMoveDoesNotRestartAtOnce() throws {
         let moves = try begin(try wait(.seconds(21)))
         let wishes = moves.map {
             ReassignmentRequest(topic: "t", partition: $0.partition, replicas: [])
@@ -192,10 +192,10 @@ import Testing
         cluster.commit(try cluster.state.reassign(wishes))
         #expect(cluster.image.reassigned.isEmpty)
         #expect(try wait(.seconds(30)) == nil)
-        #expect(sentence.contains("moves were canceled"))
+        #expect(balancerStatus.contains("moves were canceled"))
     }
 
-    @Test mutating func whatAnOperatorHasMovedStaysForAWhile() throws {
+    @Test mutating func manualMovePausesBalancing() throws {
         let before = try cluster.partition("t", 0).replicas
         let request = ReassignmentRequest(
             topic: "t", partition: 0, replicas: [4, before[0], before[1]])
@@ -205,15 +205,15 @@ import Testing
         #expect(cluster.alterError(try cluster.alter("t", 0, isr: replicas)) == nil)
         #expect(cluster.image.reassigned.isEmpty)
         #expect(try wait(.seconds(30)) == nil)
-        #expect(sentence.contains("an operator may have moved partitions"))
+        #expect(balancerStatus.contains("an operator may have moved partitions"))
     }
 
-    @Test mutating func movesToADeadBrokerHoldUpNoOtherControllerForEver() throws {
+    @Test mutating func movesToADeadBrokerDoNotBlockANewControllerForever() throws {
         _ = try begin(try wait(.seconds(21)))
         cluster.kill(4)
         try cluster.failOver()
         #expect(try wait(.seconds(110), alive: [1, 2, 3]) == nil)
-        #expect(sentence.contains("being reassigned"))
+        #expect(balancerStatus.contains("being reassigned"))
         #expect(try wait(.seconds(15), alive: [1, 2, 3]) != nil)
         #expect(!cluster.image.reassigned.isEmpty)
     }
@@ -227,7 +227,7 @@ import Testing
         #expect(cluster.image.reassigned.isEmpty)
     }
 
-    @Test mutating func aNewControllerGoesOnWithWhatTheLastOneHasBegun() throws {
+    @Test mutating func newControllerResumesAutomaticMoves() throws {
         _ = try begin(try wait(.seconds(21)))
         try cluster.failOver()
         #expect(try wait(.seconds(30)) == nil)
@@ -235,7 +235,7 @@ import Testing
         #expect(try wait(.seconds(1)) != nil)
     }
 
-    @Test mutating func aNewControllerKnowsWhatAnOperatorWants() throws {
+    @Test mutating func newControllerRecognizesManualMoves() throws {
         let moves = try begin(try wait(.seconds(21)))
         let moved = try #require(moves.first { !$0.added.isEmpty })
         // The operator requests the same target.
@@ -246,7 +246,7 @@ import Testing
         #expect(try wait(.seconds(30)) == nil)
         try finishMoves()
         #expect(try wait(.seconds(30)) == nil)
-        #expect(sentence.contains("an operator may have moved partitions"))
+        #expect(balancerStatus.contains("an operator may have moved partitions"))
     }
 
     // MARK: Pinned partitions
@@ -256,7 +256,7 @@ import Testing
     ) throws -> ErrorCode? {
         let request = ReassignmentRequest(
             topic: "t", partition: number, replicas: replicas, pinning: pinning)
-        return cluster.commit(try cluster.state.reassign([request])).first?.refusal?.code
+        return cluster.commit(try cluster.state.reassign([request])).first?.failure?.code
     }
 
     @Test("C18") mutating func anExplicitAssignmentStaysUntilItIsReleased() throws {
@@ -266,7 +266,7 @@ import Testing
         }
         try cluster.failOver()
         #expect(try begin(try wait(.seconds(21))).isEmpty)
-        #expect(sentence.contains("12 partitions are pinned"))
+        #expect(balancerStatus.contains("12 partitions are pinned"))
         #expect(try reassign(5, to: [4], .release) == .invalidRequest)
         #expect(try reassign(5, to: [], .release) == nil)
         #expect(try begin(try wait(.seconds(1))).map(\.partition) == [5])
@@ -302,7 +302,7 @@ import Testing
         let plan = try #require(try wait(.seconds(21))).solve()
         let move = try #require(plan.moves.first)
         #expect(try reassign(move.partition, to: move.from, .pin) == nil)
-        let begun = cluster.commit(try cluster.state.begin(plan, now: cluster.now))
+        let begun = cluster.commit(try cluster.state.startPlan(plan, now: cluster.now))
         #expect(begun == Array(plan.moves.dropFirst()))
     }
 
@@ -320,8 +320,8 @@ import Testing
         let state = try cluster.partition("t", 3)
         let leader = try #require(state.leader)
         let follower = try #require(state.replicas.last)
-        try tell(leader, [3: PartitionLoad(size: 50, bytesIn: 7, bytesOut: 5, requests: 2)])
-        try tell(follower, [3: PartitionLoad(bytesOut: 4, requests: 1)])
+        try reportLoad(leader, [3: PartitionLoad(size: 50, bytesIn: 7, bytesOut: 5, requests: 2)])
+        try reportLoad(follower, [3: PartitionLoad(bytesOut: 4, requests: 1)])
         let load = cluster.state.balance.load
         let brokers = load.brokers(in: cluster.image)
         #expect(brokers.map(\.id) == [1, 2, 3, 4] && brokers.map(\.replicas) == [12, 12, 12, 0])
@@ -331,7 +331,7 @@ import Testing
         #expect(
             brokers.first { $0.id == follower }?.load
                 == PartitionLoad(size: 50, bytesOut: 4, requests: 1))
-        #expect(brokers.last?.heardAt == nil)
+        #expect(brokers.last?.reportedAt == nil)
         let busiest = load.busiest(5, in: cluster.image)
         #expect(
             busiest == [
@@ -341,7 +341,7 @@ import Testing
             ])
         #expect(load.busiest(5, of: ["u"], in: cluster.image).isEmpty)
         // A complete report that omits the partition resets its load.
-        try tell(leader)
+        try reportLoad(leader)
         #expect(cluster.state.balance.load.load(of: id(3)) == .zero)
     }
 
@@ -350,19 +350,20 @@ import Testing
         let leader = try #require(state.leader)
         let next = state.replicas[1]
         let load = PartitionLoad(size: 50, bytesIn: 7)
-        try tell(leader, [0: load])
+        try reportLoad(leader, [0: load])
         cluster.kill(leader)
         #expect(try cluster.partition("t", 0).leader == next)
         #expect(cluster.state.balance.load.load(of: id(0)) == load)
-        try tell(next)
+        try reportLoad(next)
         #expect(cluster.state.balance.load.load(of: id(0)) == .zero)
-        try tell(next, isComplete: false, [0: load])
+        try reportLoad(next, isComplete: false, [0: load])
         #expect(cluster.state.balance.load.load(of: id(0)) == load)
     }
 
-    @Test mutating func nonsenseDoesNoHarm() throws {
+    @Test mutating func invalidReportsAreHarmless() throws {
         let refusals = [
-            refusal { _ = try tell(1, epoch: 9_999) }, refusal { _ = try tell(77, epoch: 1) },
+            refusal { _ = try reportLoad(1, epoch: 9_999) },
+            refusal { _ = try reportLoad(77, epoch: 1) },
         ]
         #expect(refusals == [.staleBrokerEpoch, .staleBrokerEpoch])
         let most = PartitionLoad(size: .max, bytesIn: .max, bytesOut: .max, requests: .max)
@@ -370,12 +371,12 @@ import Testing
         let report = LoadReport(
             broker: 1, epoch: cluster.epoch(1), isComplete: true,
             disks: [
-                DiskRoom(total: .max, free: .max), DiskRoom(total: .min, free: .min),
-                DiskRoom(total: 5, free: 9),
+                DiskSpace(total: .max, free: .max), DiskSpace(total: .min, free: .min),
+                DiskSpace(total: 5, free: 9),
             ],
             partitions: (-1..<13).map { .init(id: id($0), load: $0 % 2 == 0 ? most : least) }
                 + [.init(id: TopicPartition(topic: .random(), partition: 0), load: most)])
-        #expect(try cluster.state.takeLoad(report, now: cluster.now) == false)
+        #expect(try cluster.state.recordLoad(report, now: cluster.now) == false)
         let load = cluster.state.balance.load
         #expect(load.disks(of: 1).allSatisfy { $0.free >= 0 && $0.free <= $0.total })
         #expect(load.busiest(100, in: cluster.image).allSatisfy { $0.topic == "t" })

@@ -18,7 +18,7 @@ import Testing
 
     private mutating func reassign(_ replicas: [NodeID]) throws -> Failure? {
         let request = ReassignmentRequest(topic: "t", partition: 0, replicas: replicas)
-        return cluster.commit(try cluster.state.reassign([request])).first?.refusal
+        return cluster.commit(try cluster.state.reassign([request])).first?.failure
     }
 
     /// The leader proposes this ISR.
@@ -47,7 +47,7 @@ import Testing
         #expect(cluster.image.reassigned.isEmpty && cluster.image.partitions(on: 1).isEmpty)
     }
 
-    @Test mutating func aFailOfTheControllerChangesNothing() throws {
+    @Test mutating func controllerFailoverChangesNothing() throws {
         _ = try reassign([2, 4])
         try cluster.failOver()
         #expect(cluster.image.reassigned.count == 1)
@@ -58,7 +58,7 @@ import Testing
     }
 
     /// Adding replicas must not block writes by raising min ISR to 2 at once.
-    @Test mutating func minIsrGoesByTheOldReplicasUntilTheEnd() throws {
+    @Test mutating func minISRUsesTheOriginalReplicasUntilCompletion() throws {
         try cluster.create("one", assignments: [[1]])
         let request = ReassignmentRequest(topic: "one", partition: 0, replicas: [1, 2, 3])
         cluster.commit(try cluster.state.reassign([request]))
@@ -74,7 +74,7 @@ import Testing
         #expect(cluster.image.minInSyncReplicas(topic: "one", replicas: 3) == 2)
     }
 
-    @Test("L26") mutating func aTargetThatDiesHoldsTheEndUpAndNothingElse() throws {
+    @Test("L26") mutating func deadTargetOnlyDelaysCompletion() throws {
         _ = try reassign([4, 5, 6])
         try inSync(1, 2, 3, 4, 5)
         cluster.kill(6)
@@ -150,7 +150,7 @@ import Testing
         #expect(try cluster.partition("t").isr == [1, 2])
     }
 
-    @Test mutating func anotherPlanKeepsWhatHasBeenCopiedForIt() throws {
+    @Test mutating func newTargetKeepsReplicasAlreadyCopied() throws {
         _ = try reassign([4, 5, 6])
         try inSync(1, 2, 3, 4)
         #expect(try reassign([1, 4, 5]) == nil)
@@ -162,7 +162,7 @@ import Testing
         #expect(try cluster.partition("t").leader == 1)
     }
 
-    @Test mutating func whatNeedsNoCopyHappensAtOnce() throws {
+    @Test mutating func reassignmentWithoutCopyingCompletesAtOnce() throws {
         // A reordering: the preferred leader is elected shortly afterwards.
         _ = try reassign([3, 1, 2])
         #expect(try cluster.partition("t").replicas == [3, 1, 2])
@@ -175,7 +175,7 @@ import Testing
         #expect(state.replicas == [3, 1] && state.isr == [3, 1] && state.leader == 3)
     }
 
-    @Test mutating func replicasThatAreToRemainAreWaitedFor() throws {
+    @Test mutating func completionWaitsForRetainedReplicas() throws {
         cluster.kill(2)
         _ = try reassign([2, 4])
         try inSync(1, 3, 4)
@@ -200,7 +200,7 @@ import Testing
                 ReassignmentRequest(topic: "t", partition: 0, replicas: [1, 2, 4]),
             ]))
         #expect(
-            outcomes.map(\.refusal?.code) == [
+            outcomes.map(\.failure?.code) == [
                 .unknownTopicOrPartition, .unknownTopicOrPartition, nil,
             ])
         #expect(try cluster.partition("t").targetReplicas == [1, 2, 4])
@@ -215,24 +215,24 @@ import Testing
         }
     }
 
-    @Test mutating func aReplicaThatWasTakenAwayMayBeDeletedUnlessItsLogIsNewer() throws {
+    @Test mutating func removedReplicaIsDeletedUnlessItsLogIsNewer() throws {
         let id = TopicPartition(topic: try #require(cluster.image.topicIDs["t"]), partition: 0)
-        func fate(_ broker: NodeID, _ epoch: LeaderEpoch) -> LogFate {
-            LogFates(broker: broker, image: cluster.image).fate(of: id) { epoch }
+        func disposition(_ broker: NodeID, _ epoch: LeaderEpoch) -> LogDisposition {
+            LogDispositions(broker: broker, image: cluster.image).disposition(of: id) { epoch }
         }
         _ = try reassign([2, 3, 4])
-        #expect(fate(1, 0) == .assigned && fate(4, .none) == .assigned)
+        #expect(disposition(1, 0) == .assigned && disposition(4, .none) == .assigned)
         try inSync(1, 2, 3, 4)
-        #expect(fate(1, 0) == .deleted)
+        #expect(disposition(1, 0) == .deleted)
         // The metadata is from a backup, and broker 1 regained the replica in the lost records.
-        #expect(fate(1, 1) == .unknown)
-        #expect(fate(5, 0) == .unknown)
+        #expect(disposition(1, 1) == .unknown)
+        #expect(disposition(5, 0) == .unknown)
         let copy = try MetadataImage(
             snapshot: cluster.image.snapshotRecords(), endOffset: cluster.image.nextOffset,
             epoch: .none)
         #expect(copy == cluster.image && copy.contentHash == cluster.image.contentHash)
         _ = try reassign([1, 2, 3, 4])
-        #expect(fate(1, 0) == .assigned)
+        #expect(disposition(1, 0) == .assigned)
     }
 
     /// The controllers were restored from a backup that predates broker 1 regaining its replica.
@@ -242,16 +242,16 @@ import Testing
         let id = TopicPartition(topic: try #require(cluster.image.topicIDs["t"]), partition: 0)
         _ = try reassign([2, 3, 4])
         try inSync(1, 2, 3, 4)
-        var fates = LogFates(broker: 1, image: cluster.image)
-        #expect(fates.fate(of: id) { 0 } == .deleted)
+        var fates = LogDispositions(broker: 1, image: cluster.image)
+        #expect(fates.disposition(of: id) { 0 } == .deleted)
         fates.mayBeOlder = true
-        #expect(fates.fate(of: id) { 0 } == .unknown)
+        #expect(fates.disposition(of: id) { 0 } == .unknown)
         cluster.commit(try cluster.state.deleteTopic(named: "t"))
         fates.image = cluster.image
-        #expect(fates.fate(of: id) { 0 } == .deleted)
+        #expect(fates.disposition(of: id) { 0 } == .deleted)
     }
 
-    @Test mutating func aDrainedBrokerCanBeForgotten() throws {
+    @Test mutating func drainedBrokerCanBeUnregistered() throws {
         _ = try reassign([2, 3, 4])
         try inSync(1, 2, 3, 4)
         cluster.kill(1)

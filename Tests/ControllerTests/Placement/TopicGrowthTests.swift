@@ -38,7 +38,7 @@ import Testing
         #expect(error?.message.contains("can't have fewer") == true)
     }
 
-    @Test func whatMakesNoSenseIsRefused() throws {
+    @Test func invalidRequestsAreRejected() throws {
         var cluster = try TestCluster(brokers: 3)
         try cluster.create("t", assignments: [[1, 2]])
         #expect(refusal { _ = try grow(&cluster, to: 10_001) } == .invalidPartitions)
@@ -64,7 +64,7 @@ import Testing
 
     /// A topic grown one partition at a time is spread as evenly as one created at once, across racks too.
     @Test(arguments: [2, 3])
-    func placementGoesOnWhereItEnded(_ replicas: Int) throws {
+    func placementResumesWhereItEnded(_ replicas: Int) throws {
         var cluster = TestCluster()
         for id in 1...6 { try cluster.start(NodeID(Int32(id)), rack: "r\(id % 3)") }
         try cluster.create("t", partitions: 1, replicas: replicas)

@@ -32,6 +32,6 @@ enum GroupReply {
 }
 
 enum GroupWorkDone {
-    case groups(GroupAnswer)
+    case groups(GroupResponse)
     case offsets([CommittedOffset])
 }

@@ -61,7 +61,7 @@ extension GroupSimulation {
             checker.fail("a record can't be read: \(error)")
         }
         let (time, wallClock) = clocks(of: broker)
-        let output = groups.loaded(now: time, wallClock: wallClock)
+        let output = groups.finishLoading(now: time, wallClock: wallClock)
         let coordination = Coordination(epoch: epoch, groups: groups, end: offsetsLog.end)
         brokers[broker].role = .coordinating(coordination)
         note("broker \(broker) coordinates")
@@ -155,7 +155,7 @@ extension GroupSimulation {
             next.end <= coordination.committed || brokenRule == .answerBeforeCommit
         {
             coordination.held.removeFirst()
-            for (call, result) in next.output.answers {
+            for (call, result) in next.output.responses {
                 answer(call, result.map { .groups($0) }, of: coordination)
             }
             if let (call, offsets) = next.offsets {
@@ -173,7 +173,8 @@ extension GroupSimulation {
     }
 
     private func answer(
-        _ call: CallNumber, _ result: Result<GroupWorkDone, Failure>, of coordination: Coordination
+        _ call: PendingRequestID, _ result: Result<GroupWorkDone, Failure>,
+        of coordination: Coordination
     ) {
         if let outsider = outsiderCalls.removeValue(forKey: call) {
             answered(outsider, result)
@@ -200,7 +201,7 @@ extension GroupSimulation {
         links[link].stream = stream
         links[link].patience = request.sessionTimeout ?? settings.sessionTimeout
         schedule(.lookForSilence(link: link), after: links[link].patience)
-        step(.join(request, stream, releasesAtOnce: releasesAtOnce), at: broker)
+        step(.join(request, stream, revokesImmediately: releasesAtOnce), at: broker)
     }
 
     func endStream(of link: Int, isGone: Bool) {
@@ -219,7 +220,7 @@ extension GroupSimulation {
             return reply(.answer(call: number, .failure(refusal(by: broker))), on: link)
         }
         callCount += 1
-        let call = CallNumber(callCount)
+        let call = PendingRequestID(callCount)
         coordination.callers[call] = (link, number)
         switch work {
         case .heartbeat(let request): step(.heartbeat(request, call), at: broker)

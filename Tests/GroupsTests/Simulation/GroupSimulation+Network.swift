@@ -117,7 +117,7 @@ extension GroupSimulation {
     }
 
     /// The broker closes the connection of a member that does not even acknowledge PINGs.
-    func lookForSilence(_ link: Int) {
+    func checkIdleTimeout(_ link: Int) {
         guard links[link].isOpenAtBroker, links[link].stream != nil else { return }
         let end = links[link].lastHeard + links[link].patience
         guard now >= end else { return schedule(.lookForSilence(link: link), at: end) }

@@ -4,7 +4,7 @@ import Groups
 
 /// Topics, their records, and operators who alter committed offsets.
 extension GroupSimulation {
-    enum OutsiderCall {
+    enum OperatorRequest {
         case reset(GroupChecker.Key, attempt: Int, sentAt: MonotonicTime)
         case deletion(group: String, attempts: [(key: GroupChecker.Key, number: Int)])
     }
@@ -67,7 +67,7 @@ extension GroupSimulation {
             brokers[leader].pausedUntil <= now, case .coordinating = brokers[leader].role
         else { return }
         callCount += 1
-        let call = CallNumber(callCount)
+        let call = PendingRequestID(callCount)
         let key = GroupChecker.Key(group: group, partition: partition)
         if chance(0.7) {
             let offset = Int64(random(0...Int(highWatermarks[partition] ?? 0)))
@@ -87,7 +87,7 @@ extension GroupSimulation {
         }
     }
 
-    func answered(_ call: OutsiderCall, _ result: Result<GroupWorkDone, Failure>) {
+    func answered(_ call: OperatorRequest, _ result: Result<GroupWorkDone, Failure>) {
         switch call {
         case .reset(let key, let attempt, let sentAt):
             var isAccepted = false

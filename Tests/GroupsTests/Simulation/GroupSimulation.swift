@@ -57,7 +57,7 @@ final class GroupSimulation {
     var topics = [SimulatedTopics()]
     var highWatermarks: [TopicPartition: Int64] = [:]
     /// The requests of operators.
-    var outsiderCalls: [CallNumber: OutsiderCall] = [:]
+    var outsiderCalls: [PendingRequestID: OperatorRequest] = [:]
     var callCount: UInt64 = 0
 
     init(seed: UInt64, brokenRule: BrokenRule? = nil) {
@@ -122,7 +122,7 @@ final class GroupSimulation {
         switch event {
         case .arriveAtBroker(let link, let request): arriveAtBroker(link, request)
         case .arriveAtClient(let link, let reply): arriveAtClient(link, reply)
-        case .lookForSilence(let link): lookForSilence(link)
+        case .lookForSilence(let link): checkIdleTimeout(link)
         case .act(let client, let run):
             guard clients[client].run == run, clients[client].isRunning else { return }
             clients[client].act()

@@ -33,7 +33,7 @@ final class Coordination {
         var end: Int
         var output = GroupOutput()
         /// The response to an offset fetch.
-        var offsets: (call: CallNumber, offsets: [CommittedOffset])?
+        var offsets: (call: PendingRequestID, offsets: [CommittedOffset])?
     }
 
     let epoch: Int
@@ -42,7 +42,7 @@ final class Coordination {
     var end: Int
     var committed: Int
     var held: [Held] = []
-    var callers: [CallNumber: (link: Int, call: Int)] = [:]
+    var callers: [PendingRequestID: (link: Int, call: Int)] = [:]
     var streams: [MemberStream: Int] = [:]
     var nextTick = MonotonicTime.distantFuture
 

@@ -22,7 +22,7 @@ extension SimulatedClient {
         case .joining(_, let sentAt), .syncing(_, let sentAt, _):
             // Other members may use their whole rebalance timeout.
             let patience = max(simulation.plan.rebalanceTimeout, sessionTimeout) + .seconds(2)
-            if now > sentAt + patience { giveUpLink() }
+            if now > sentAt + patience { abandonLink() }
         case .reading(let isOver):
             if isOver, holdings.isEmpty, commit == nil, leavesBy == nil {
                 join(on: link)
@@ -131,7 +131,7 @@ extension SimulatedClient {
         }
     }
 
-    private func shareOut(to members: [ClassicJoined.Member]) -> [String: [UInt8]] {
+    private func shareOut(to members: [ClassicJoinResponse.Member]) -> [String: [UInt8]] {
         var shares: [String: [ConsumerProtocol.Partitions]] = [:]
         for (name, topic) in knownTopics.topics.sorted(by: { $0.key < $1.key }) {
             let readers = members.filter { member in

@@ -16,7 +16,7 @@ extension SimulatedClient {
         guard self.link == link else { return }
         // A missing response may mean that the connection is dead.
         let oldest = [report?.sentAt, commit?.sentAt].compactMap(\.self).min() ?? now
-        guard now < oldest + .milliseconds(1_500) else { return giveUpLink() }
+        guard now < oldest + .milliseconds(1_500) else { return abandonLink() }
         guard epoch > 0 else { return }
         if commit == nil, !isInDoubt { sendCommit(on: link) }
         if fetch == nil, !hasStream, holdings.values.contains(where: { $0.position == nil }) {
@@ -28,7 +28,7 @@ extension SimulatedClient {
 
     private func keepStream(on link: Int) {
         // Try another connection well before the lease expires.
-        guard now < max(lastContact, connectedAt) + sessionTimeout / 2 else { return giveUpLink() }
+        guard now < max(lastContact, connectedAt) + sessionTimeout / 2 else { return abandonLink() }
         if now >= lastPing + .milliseconds(300) {
             lastPing = now
             simulation.send(.ping(sentAt: now), on: link)
@@ -72,7 +72,7 @@ extension SimulatedClient {
         // A static member may only be restarting.
         heartbeat.epoch =
             instance != nil && simulation.chance(0.7)
-            ? MemberHeartbeat.leavingForAWhile : MemberHeartbeat.leaving
+            ? MemberHeartbeat.leavingTemporarily : MemberHeartbeat.leaving
         return .heartbeat(heartbeat)
     }
 

@@ -219,7 +219,7 @@ final class SimulatedClient {
     /// The connection has gone silent.
     ///
     /// The coordinator may see it close and consider the member dead.
-    func giveUpLink() {
+    func abandonLink() {
         guard let link else { return }
         lostLink()
         simulation.close(link)

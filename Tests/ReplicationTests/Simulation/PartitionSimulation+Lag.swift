@@ -25,7 +25,7 @@ struct LagWatch {
     ///
     /// - Parameter follower: returns its durable end, and whether it is up and can reach the leader.
     /// - Returns: a follower whose removal should have been proposed.
-    mutating func look(
+    mutating func check(
         at isr: [NodeID], leaderEnd: Offset, maxLag: Duration, tolerance: Duration,
         now: MonotonicTime,
         follower: (NodeID) -> (durableEnd: Offset, toldEnd: Offset, isThere: Bool)
@@ -62,14 +62,17 @@ extension PartitionSimulation {
     func checkLags(of id: NodeID) {
         guard let replica = replicas[id], case .leader(let leader) = replica.role else { return }
         var watch = lags[id] ?? LagWatch()
-        let overdue = watch.look(
+        let overdue = watch.check(
             at: leader.assignment.isr.filter { $0 != id }, leaderEnd: leader.logEndOffset,
             maxLag: configuration.maxReplicaLag, tolerance: lagTolerance, now: now
         ) { follower in
             let isThere =
                 replicas[follower]?.isUp == true && cutOffUntil[follower, default: .zero] <= now
                 && cutOffUntil[id, default: .zero] <= now
-            return (replicas[follower]?.log.durableEnd ?? 0, replica.told[follower] ?? 0, isThere)
+            return (
+                replicas[follower]?.log.durableEnd ?? 0, replica.reportedDurableEnds[follower] ?? 0,
+                isThere
+            )
         }
         lags[id] = watch
         if let overdue { report("\(overdue) lags, and \(id) keeps it in the ISR") }

@@ -32,7 +32,8 @@ extension PartitionSimulation {
                         end: replica.log.end, value: lastValue, ackedBefore: highestAcknowledged))
             }
             let effects = leader.appended(
-                to: replica.log.end, lastHeard: { self.lastHeard(of: $0, by: replica) }, now: now)
+                to: replica.log.end, lastContact: { self.lastContact(of: $0, by: replica) },
+                now: now)
             if isAckAll { leader.commitAwaited(to: replica.log.end, now: now) }
             return effects
         }
@@ -83,7 +84,7 @@ extension PartitionSimulation {
             }
         }
         replicas[id] = replica
-        tellFollowers(of: id)
+        updateFollowers(of: id)
     }
 
     private func commit(_ end: Offset, by id: NodeID, _ replica: inout Replica) {
@@ -148,14 +149,14 @@ extension PartitionSimulation {
             durableEnd: brokenRule == .unsyncedCountsAsDurable
                 ? position.offset : position.durableEnd,
             highWatermark: position.highWatermark)
-        tell(fetch, to: question.leader)
+        sendUpdate(fetch, to: question.leader)
     }
 
     func receive(
-        _ answer: PartitionFollower.Answer, _ entries: [SimulatedLog.Entry], at id: NodeID
+        _ answer: PartitionFollower.Response, _ entries: [SimulatedLog.Entry], at id: NodeID
     ) {
         guard var replica = replicas[id], replica.isUp else { return }
-        if let damage = replica.damage { return repairAnswered(answer, at: id, damage) }
+        if let damage = replica.damage { return handleProbeResponse(answer, at: id, damage) }
         guard case .follower(var follower) = replica.role else { return }
         var answer = answer
         if brokenRule == .lateAnswersCount, case .batches(let batches) = answer.content {
@@ -249,7 +250,7 @@ extension PartitionSimulation {
         replica.knownAssignment = nil
         if chance(15), mayLoseDisk, replica.log.end > 0 {
             let end = replica.damage?.offset ?? replica.log.end
-            replica.damage = Damage(
+            replica.damage = Corruption(
                 offset: Offset(Int64.random(in: 0...max(0, end.rawValue - 1), using: &generator)))
             replica.isIncomplete = true
         } else if chance(15), mayLoseDisk {
@@ -295,7 +296,7 @@ extension PartitionSimulation {
             if brokenRule == .damageIsCutAtOnce {
                 cut(&replica, from: damage.offset)
             } else {
-                try controller.report(.damaged, of: id, epoch: replica.brokerEpoch)
+                try controller.report(.corrupt, of: id, epoch: replica.brokerEpoch)
                 replica.damage?.isKnown = true
             }
         }
@@ -355,7 +356,7 @@ extension PartitionSimulation {
         let log = replica.log
         // Both sides discard the fetch state of earlier epochs.
         replica.followed = [:]
-        replica.told = [:]
+        replica.reportedDurableEnds = [:]
         replica.following.told = nil
         replica.following.question = nil
         lags[id] = nil

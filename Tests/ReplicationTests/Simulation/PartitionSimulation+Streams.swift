@@ -12,18 +12,18 @@ struct SimulatedStream {
     /// When the last message arrives at either end.
     var lastArrivals = (up: MonotonicTime.zero, down: MonotonicTime.zero)
     /// The leader's last contact with the follower on this stream.
-    var heardAt = MonotonicTime.zero
+    var lastContactAt = MonotonicTime.zero
 }
 
 /// A follower's position update, which is also a fetch if its fetch id is new.
-struct FollowerWord {
+struct FollowerUpdate {
     var fetch: FollowerFetch
     var question: Int
 }
 
 /// A leader's reply to a fetch; without a response, the leader does not serve the follower.
 struct LeaderReply {
-    var answer: PartitionFollower.Answer?
+    var answer: PartitionFollower.Response?
     var entries: [SimulatedLog.Entry] = []
     var question: Int
 }
@@ -38,9 +38,9 @@ struct StreamEnd {
 }
 
 /// The leader's state for a follower's stream, which may have ended since.
-struct FollowerPlace {
+struct FollowerStreamState {
     var stream: Int
-    var word: FollowerWord
+    var word: FollowerUpdate
     var isAsking: Bool
     /// The end of what it was sent.
     var sentEnd: Offset
@@ -96,7 +96,7 @@ extension PartitionSimulation {
     // MARK: The follower's end
 
     /// Sends a position update, a new fetch if none is outstanding, or a heartbeat.
-    func tell(_ fetch: FollowerFetch, to leader: NodeID) {
+    func sendUpdate(_ fetch: FollowerFetch, to leader: NodeID) {
         let id = fetch.follower
         guard var end = replicas[id]?.following else { return }
         // A follower may also abandon a stream without notice, with messages still in flight.
@@ -115,13 +115,13 @@ extension PartitionSimulation {
             || end.told?.lastFetchedEpoch != fetch.lastFetchedEpoch
         let hasNews = isElsewhere || end.told?.durableEnd != fetch.durableEnd
         if hasNews || end.question == nil {
-            questions += 1
-            let question = isElsewhere ? questions : end.question ?? questions
+            fetchCount += 1
+            let question = isElsewhere ? fetchCount : end.question ?? fetchCount
             end.question = question
             end.told = fetch
             end.spokeAt = now
             post(
-                .word(FollowerWord(fetch: fetch, question: question), stream: number), .up,
+                .word(FollowerUpdate(fetch: fetch, question: question), stream: number), .up,
                 on: number)
         } else if now - end.spokeAt >= Self.beat {
             end.spokeAt = now
@@ -149,7 +149,7 @@ extension PartitionSimulation {
 
     // MARK: The leader's end
 
-    func hear(_ word: FollowerWord?, on number: Int) {
+    func handleUpdate(_ word: FollowerUpdate?, on number: Int) {
         let stream = streams[number]
         let (id, follower) = (stream.leader, stream.follower)
         guard let replica = replicas[id], replica.isUp, replica.incarnation == stream.incarnation,
@@ -157,8 +157,8 @@ extension PartitionSimulation {
             number >= replica.streams[follower, default: 0]
         else { return }
         replicas[id]?.streams[follower] = number
-        streams[number].heardAt = now
-        guard let word else { return heardBeat(of: follower, at: id) }
+        streams[number].lastContactAt = now
+        guard let word else { return handleHeartbeat(of: follower, at: id) }
         var refusal: LeaderReply? = LeaderReply(question: word.question)
         withLeader(id) { [now] leader, replica in
             let known = replica.followed[follower].flatMap { $0.stream == number ? $0 : nil }
@@ -176,10 +176,10 @@ extension PartitionSimulation {
                 return effects
             }
             refusal = nil
-            replica.told[follower] = min(word.fetch.durableEnd, word.fetch.position)
+            replica.reportedDurableEnds[follower] = min(word.fetch.durableEnd, word.fetch.position)
             var place =
                 known
-                ?? FollowerPlace(
+                ?? FollowerStreamState(
                     stream: number, word: word, isAsking: true, sentEnd: word.fetch.position)
             let toldHighWatermark = place.word.fetch.highWatermark
             let isSameQuestion = place.word.question == word.question
@@ -195,14 +195,14 @@ extension PartitionSimulation {
     }
 
     /// Sends updates to the followers with an outstanding fetch.
-    func tellFollowers(of id: NodeID) {
+    func updateFollowers(of id: NodeID) {
         guard let replica = replicas[id], case .leader(let leader) = replica.role else { return }
         for (follower, place) in replica.followed.sorted(by: { $0.key < $1.key })
         where place.isAsking && !isThrottled(follower, by: leader) {
             let fetch = place.word.fetch
             var reply = LeaderReply(question: place.word.question)
-            if leader.hasHeard(of: follower) {
-                guard leader.hasNews(for: fetch),
+            if leader.hasProgress(of: follower) {
+                guard leader.hasUpdate(for: fetch),
                     let (answer, entries) = answer(to: fetch, .serve, by: leader, replica.log)
                 else { continue }
                 reply.answer = answer
@@ -220,13 +220,13 @@ extension PartitionSimulation {
     }
 
     /// When the follower was last known to be connected, with its last fetch still current.
-    func lastHeard(of follower: NodeID, by leader: Replica) -> MonotonicTime? {
+    func lastContact(of follower: NodeID, by leader: Replica) -> MonotonicTime? {
         guard let place = leader.followed[follower] else { return nil }
-        return brokenRule == .deadStreamsBeat ? now : streams[place.stream].heardAt
+        return brokenRule == .deadStreamsBeat ? now : streams[place.stream].lastContactAt
     }
 
     /// A heartbeat proves only liveness, unless a rule is broken.
-    private func heardBeat(of follower: NodeID, at id: NodeID) {
+    private func handleHeartbeat(of follower: NodeID, at id: NodeID) {
         withLeader(id) { [now, brokenRule] leader, replica in
             guard let place = replica.followed[follower] else { return [] }
             let isMember = leader.assignment.isr.contains(follower)
@@ -247,10 +247,10 @@ extension PartitionSimulation {
 
     /// Builds the leader's response; `nil` if it does not serve the follower.
     func answer(
-        to fetch: FollowerFetch, _ verdict: FetchVerdict, by leader: PartitionLeader,
+        to fetch: FollowerFetch, _ verdict: FollowerFetchDecision, by leader: PartitionLeader,
         _ log: SimulatedLog
-    ) -> (PartitionFollower.Answer, [SimulatedLog.Entry])? {
-        var answer = PartitionFollower.Answer(
+    ) -> (PartitionFollower.Response, [SimulatedLog.Entry])? {
+        var answer = PartitionFollower.Response(
             leaderEpoch: leader.leaderEpoch, fetchOffset: fetch.position,
             lastFetchedEpoch: fetch.lastFetchedEpoch,
             highWatermark: leader.highWatermark, logStartOffset: 0, content: .batches(nil))

@@ -10,7 +10,7 @@ struct WriteWatch {
     mutating func proposed() { since = nil }
 
     /// - Returns: how long the leader has not reacted.
-    mutating func look(
+    mutating func check(
         isWaiting: Bool, in assignment: PartitionAssignment, now: MonotonicTime
     ) -> Duration {
         guard isWaiting, assignment.partitionEpoch == partitionEpoch, let since else {
@@ -28,12 +28,12 @@ extension PartitionSimulation {
         guard let replica = replicas[id], case .leader(let leader) = replica.role else { return }
         let isr = leader.assignment.isr
         let end = replica.pending.first?.end ?? 0
-        let slow = isr.filter { $0 != id && replica.told[$0, default: -1] < end }
+        let slow = isr.filter { $0 != id && replica.reportedDurableEnds[$0, default: -1] < end }
         let isWaiting =
             end > leader.highWatermark && replica.log.durableEnd >= end && !slow.isEmpty
             && slow.count * 2 < isr.count && isr.count - slow.count >= leader.effectiveMinISR
         var watch = writes[id] ?? WriteWatch()
-        let time = watch.look(isWaiting: isWaiting, in: leader.assignment, now: now)
+        let time = watch.check(isWaiting: isWaiting, in: leader.assignment, now: now)
         writes[id] = watch
         // The upper bound when the majority was slow too.
         if time > maxWriteWait * 8 + lagTolerance {

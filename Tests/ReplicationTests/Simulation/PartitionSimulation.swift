@@ -28,7 +28,7 @@ final class PartitionSimulation {
         case forgeFetches
         case forgedFetch(FollowerFetch, to: NodeID)
         /// A follower's message on its stream; `nil` for a heartbeat.
-        case word(FollowerWord?, stream: Int)
+        case word(FollowerUpdate?, stream: Int)
         /// A leader's message on a stream.
         case reply(LeaderReply, stream: Int)
         /// A follower notices that its stream has ended.
@@ -55,7 +55,7 @@ final class PartitionSimulation {
     }
 
     /// The corruption that a broker has found in its log.
-    struct Damage {
+    struct Corruption {
         /// The first unreadable offset.
         var offset: Offset
         /// Whether the controller has acknowledged it.
@@ -65,7 +65,7 @@ final class PartitionSimulation {
     struct Replica {
         var log = SimulatedLog()
         /// A corrupt log is not used; a crashed broker has not detected it yet.
-        var damage: Damage?
+        var damage: Corruption?
         var role = Role.none
         var isUp = true
         var incarnation = 0
@@ -86,9 +86,9 @@ final class PartitionSimulation {
         /// The newest stream of each follower, as this broker knows it.
         var streams: [NodeID: Int] = [:]
         /// The followers' stream state in this leader epoch.
-        var followed: [NodeID: FollowerPlace] = [:]
+        var followed: [NodeID: FollowerStreamState] = [:]
         /// The durable ends that followers have reported in this leader epoch.
-        var told: [NodeID: Offset] = [:]
+        var reportedDurableEnds: [NodeID: Offset] = [:]
     }
 
     let seed: UInt64
@@ -124,7 +124,7 @@ final class PartitionSimulation {
     /// The number of reassignments.
     var reassignments = 0
     /// The number of fetches sent.
-    var questions = 0
+    var fetchCount = 0
     /// The number of ISR removals before the lag time had expired.
     var departures = 0
     private var checkedElection = LeaderEpoch.none
@@ -263,7 +263,7 @@ final class PartitionSimulation {
             withLeader(id) { [now] leader, replica in
                 leader.fetched(fetch, epochEnd: replica.log.epochEnd, now: now).effects
             }
-        case .word(let word, let stream): hear(word, on: stream)
+        case .word(let word, let stream): handleUpdate(word, on: stream)
         case .reply(let reply, let stream): receive(reply, on: stream)
         case .streamLost(let stream): streamLost(stream)
         case .cutOff(let id): cutOff(id)

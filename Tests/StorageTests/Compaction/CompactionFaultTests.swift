@@ -26,7 +26,7 @@ private final class Countdown: Sendable {
 }
 
 /// D8, S8: on a full disk a change fails atomically, and succeeds once there is space.
-@Test func aCompactionWithoutRoomChangesNothingAndIsMadeOnceThereIsRoom() throws {
+@Test func compactionOnAFullDiskChangesNothingAndSucceedsLater() throws {
     var number = 0
     var wasReached = true
     while wasReached {
@@ -47,7 +47,7 @@ private final class Countdown: Sendable {
         }
         do {
             // Like the broker, the test cancels a segment that cannot be installed.
-            let survey = log.compactionSurvey(below: .max)
+            let survey = log.compactionSnapshot(below: .max)
             var compaction = try LogCompaction(
                 survey, policy: CompactionPolicy(), options: CompactionOptions(now: 10_000))
             _ = try compaction.prepare()

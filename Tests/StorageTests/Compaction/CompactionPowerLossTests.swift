@@ -124,15 +124,15 @@ private struct Run {
         try retired?.remove()
     }
 
-    mutating func startAnew() throws {
+    mutating func truncateFully() throws {
         let target = Offset(Int64.random(in: 0..<300, using: &generator))
         epoch = epoch.next
         newStart = target
         try log.truncateFully(andStartAt: target)
-        startedAnew(at: target)
+        didTruncateFully(at: target)
     }
 
-    private mutating func startedAnew(at target: Offset) {
+    private mutating func didTruncateFully(at target: Offset) {
         newStart = nil
         (entries, attempts, gone) = ([:], [:], [])
         (start, latestStart, durable, committed, compactedEnd) =
@@ -146,7 +146,7 @@ private struct Run {
         case 4: try checkpoint()
         case 5: try truncate()
         case 6: try advanceStart()
-        case 7: if Int.random(in: 0..<4, using: &generator) == 0 { try startAnew() }
+        case 7: if Int.random(in: 0..<4, using: &generator) == 0 { try truncateFully() }
         default: break
         }
     }
@@ -161,7 +161,7 @@ private struct Run {
         var options = CompactionOptions(now: Int64(counter))
         options.memory = [0, 100, 10_000].randomElement(using: &generator) ?? 0
         options.producerRetention = .milliseconds(100)
-        let survey = log.compactionSurvey(below: limit)
+        let survey = log.compactionSnapshot(below: limit)
         do {
             var compaction = try LogCompaction(survey, policy: policy, options: options)
             try intervene()
@@ -207,12 +207,12 @@ private struct Run {
         case 29..<31: try truncate()
         case 31: try advanceStart()
         case 32..<42: try compact()
-        case 42: if Int.random(in: 0..<3, using: &generator) == 0 { try startAnew() }
-        default: try restartInOrder()
+        case 42: if Int.random(in: 0..<3, using: &generator) == 0 { try truncateFully() }
+        default: try restartCleanly()
         }
     }
 
-    mutating func restartInOrder() throws {
+    mutating func restartCleanly() throws {
         isRestarting = true
         try directory.closeLog(log)
         let isMarked = try directory.close(clean: true)
@@ -250,7 +250,7 @@ private struct Run {
     private mutating func open() throws {
         directory = try LogDirectory.open("/data", fileSystem: disk)
         let (log, report) = try directory.openLog("t-0", config: config)
-        #expect(!report.isDamaged, "seed \(seed): \(report)")
+        #expect(!report.isCorrupt, "seed \(seed): \(report)")
         self.log = log
     }
 
@@ -259,7 +259,7 @@ private struct Run {
         isRestarting = false
         // Old, with all that was committed and may be compacted, or new.
         if let newStart, log.logStartOffset == newStart, log.logEndOffset == newStart {
-            startedAnew(at: newStart)
+            didTruncateFully(at: newStart)
         }
         newStart = nil
         for (offset, record) in try log.keyed() where entries[offset]?.record != record {

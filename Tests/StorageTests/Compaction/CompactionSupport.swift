@@ -105,7 +105,7 @@ extension Log {
         below limit: Offset? = nil, committedEnd: Offset? = nil, purgeLimit: Offset = .max,
         between: () throws -> Void = {}
     ) throws -> CompactionSummary? {
-        let survey = compactionSurvey(
+        let survey = compactionSnapshot(
             below: limit ?? durableOffset, committedEnd: committedEnd)
         var options = CompactionOptions(now: now)
         options.memory = memory

@@ -77,7 +77,7 @@ struct CompactionTests {
         if !clean { try temporary.remove("t-0/leader-epoch-checkpoint") }
         let firstDirty = log.firstDirtyOffset
         let (again, report) = try reopened(clean: clean)
-        #expect(report.isDamaged == false)
+        #expect(report.isCorrupt == false)
         #expect(try again.keyed() == before)
         #expect(try again.batches().map(\.header) == batches)
         #expect(again.firstDirtyOffset == firstDirty)
@@ -102,8 +102,8 @@ struct CompactionTests {
         try log.put(
             Keyed(key: "open", value: "1"), epoch: 3)
         try log.flush()
-        var survey = log.compactionSurvey(below: .max)
-        let need = try survey.need(by: CompactionPolicy(), now: 0)
+        var survey = log.compactionSnapshot(below: .max)
+        let need = try survey.backlog(by: CompactionPolicy(), now: 0)
         #expect(need.firstDirtyOffset == 30 && need.endOffset == 35)
         #expect(need.cleanBytes > 0 && need.dirtyBytes > 0)
         #expect(!need.isDue(by: CompactionPolicy()) || need.dirtyRatio > 0.5)
@@ -121,14 +121,14 @@ struct CompactionTests {
         }
         try log.roll()
         try log.flush()
-        var survey = log.compactionSurvey(below: .max)
-        let need = try survey.need(by: policy, now: 20_000)
+        var survey = log.compactionSnapshot(below: .max)
+        let need = try survey.backlog(by: policy, now: 20_000)
         #expect(need.dirtyRatio == 1 && need.isDue(by: policy))
         policy.minDirtyRatio = 1
         #expect(!need.isDue(by: policy))
         policy.maxLag = .seconds(21)
-        #expect(!(try survey.need(by: policy, now: 20_000).isDue(by: policy)))
-        #expect(try survey.need(by: policy, now: 21_001).isDue(by: policy))
+        #expect(!(try survey.backlog(by: policy, now: 20_000).isDue(by: policy)))
+        #expect(try survey.backlog(by: policy, now: 21_001).isDue(by: policy))
     }
 
     @Test("Records younger than the minimum lag are left alone")
@@ -312,7 +312,7 @@ struct CompactionTests {
         var options = CompactionOptions(now: 10_000)
         options.producerRetention = .seconds(5)
         var compaction = try LogCompaction(
-            log.compactionSurvey(below: .max), policy: CompactionPolicy(), options: options)
+            log.compactionSnapshot(below: .max), policy: CompactionPolicy(), options: options)
         _ = try compaction.prepare()
         while let segment = try compaction.next() {
             _ = try log.install(segment)
@@ -326,7 +326,7 @@ struct CompactionTests {
     }
 
     @Test("Corruption stops compaction, which changes nothing")
-    func damage() throws {
+    func corruption() throws {
         for number in 0..<30 {
             try log.put(
                 Keyed(key: "k", value: "\(number)"))
@@ -387,7 +387,7 @@ struct CompactionTests {
 }
 
 /// S8: a call that fails once does not keep the log from being compacted later.
-@Test(arguments: ["remove", "rename"]) func aCompactionThatFailedInTheEndIsNotTheLast(
+@Test(arguments: ["remove", "rename"]) func aFailedSwapDoesNotBlockLaterCompactions(
     operation: String
 ) throws {
     let disk = SimulatedDisk(seed: 1)
@@ -398,7 +398,7 @@ struct CompactionTests {
     try log.flush()
     let before = table(try log.keyed())
     var compaction = try LogCompaction(
-        log.compactionSurvey(below: .max), policy: CompactionPolicy(),
+        log.compactionSnapshot(below: .max), policy: CompactionPolicy(),
         options: CompactionOptions(now: 10_000))
     #expect(try compaction.prepare())
     let segment = try #require(try compaction.next())

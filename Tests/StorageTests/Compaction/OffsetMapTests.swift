@@ -27,7 +27,7 @@ private func offset(_ map: OffsetMap, _ key: String) -> Offset? {
     #expect(offset(map, "") == nil)
 }
 
-@Test(arguments: [0, 24, 48, 240, 24_000]) func aMapOfKeysTakesNoMoreThanItsMemoryHasRoomFor(
+@Test(arguments: [0, 24, 48, 240, 24_000]) func theOffsetMapIsBoundedByItsMemory(
     memory: Int
 ) {
     let map = OffsetMap(memory: memory)

@@ -124,7 +124,7 @@ import Testing
         let files =
             try names(directory, ".snapshot") + names(directory, ".txnindex")
         #expect(files.count >= 3)
-        func damage(_ name: String, _ number: Int, in copy: TemporaryDirectory) throws {
+        func corrupt(_ name: String, _ number: Int, in copy: TemporaryDirectory) throws {
             let bytes = try copy.bytes("t-0/\(name)")
             switch number {
             case 0: try copy.remove("t-0/\(name)")
@@ -141,11 +141,11 @@ import Testing
         for number in 0...6 {
             for name in files {
                 let copy = try directory.copy()
-                try damage(name, number, in: copy)
+                try corrupt(name, number, in: copy)
                 try checkKnown(try open(copy.path).1)
             }
             let copy = try directory.copy()
-            for name in files { try damage(name, number, in: copy) }
+            for name in files { try corrupt(name, number, in: copy) }
             try checkKnown(try open(copy.path).1)
         }
         // Snapshots at an offset that the log never ended at, and at a later one that it may reach.
@@ -239,7 +239,7 @@ import Testing
     }
 
     /// Corruption in these files costs only time.
-    @Test func badTransactionIndexesAreMadeAgainFromTheBatches() throws {
+    @Test func corruptTransactionIndexesAreRebuilt() throws {
         let directory = try TemporaryDirectory()
         let (_, log, _) = try open(directory.path)
         for round in 0..<100 as Range<Int16> {
@@ -272,7 +272,7 @@ import Testing
     }
 
     /// A full disk that prevents writing these files costs only time at the next start.
-    @Test func appendsGoOnWithoutRoomForSnapshots() throws {
+    @Test func appendsContinueWithoutSpaceForSnapshots() throws {
         let directory = try TemporaryDirectory()
         let files = FaultyDisk()
         let (logs, log, _) = try open(directory.path, files)

@@ -138,12 +138,12 @@ private struct ProducerRun {
             try log.truncate(to: Offset(end))
             leaderEpoch = leaderEpoch.next
         case 6: try log.roll()
-        case 7: try restartInOrder()
+        case 7: try restartCleanly()
         default: try send()
         }
     }
 
-    mutating func restartInOrder() throws {
+    mutating func restartCleanly() throws {
         try directory.closeLog(log)
         try #require(try directory.close(clean: true) || disk.isDown)
         durable = log.logEndOffset

@@ -60,7 +60,7 @@ import Testing
     }
 
     /// E4: sequences wrap to 0 after 2^31 - 1.
-    @Test func sequencesGoOnWithZeroAfterTheLargest() throws {
+    @Test func sequencesWrapToZero() throws {
         var log = HeaderLog()
         let largest = Int32.max
         log.append(
@@ -244,7 +244,7 @@ import Testing
         #expect(try log.send(producerBatch(1, sequence: 10)) == 4)
     }
 
-    @Test func ofVeryManyProducersTheIdlestMakeWay() throws {
+    @Test func theIdlestProducersAreEvictedAtTheLimit() throws {
         var log = HeaderLog()
         try log.send(producerBatch(1, sequence: 0, transactional: true))
         var header = try RecordBatches.headers(of: producerBatch(2, sequence: 0))[0]

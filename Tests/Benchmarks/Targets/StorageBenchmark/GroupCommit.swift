@@ -64,7 +64,8 @@ struct GroupCommit {
             flusher.stop()
             let counts = flusher.counts
             perSync =
-                Double(counts.alone + counts.logsTogether) / Double(counts.alone + counts.together)
+                Double(counts.logSyncs + counts.volumeSyncedLogs)
+                / Double(counts.logSyncs + counts.volumeSyncs)
         }
         let time = now() - start
         printRow([

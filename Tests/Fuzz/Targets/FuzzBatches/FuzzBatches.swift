@@ -36,7 +36,7 @@ private func check(_ batches: ByteBuffer) {
     _ = try? RecordBatches.headers(of: batches)
     let read = try? records(batches, checksCRC: true)
     _ = try? records(batches, checksCRC: false)
-    var rules = AppendRules(maxBatchBytes: limit, maxDecompressedBytes: limit)
+    var rules = BatchValidator(maxBatchBytes: limit, maxDecompressedBytes: limit)
     guard let kept = try? rules.apply(to: batches) else { return }
     // Only a wrong maximum timestamp is corrected.
     invariant(kept.batches.readableBytes == batches.readableBytes, "a batch has another size")

@@ -25,7 +25,7 @@ public func fuzz(_ data: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     case 0: checkIndex(bytes)
     case 1: checkText(bytes) { bytes in EpochCache(decoding: bytes).map { $0.encoded } }
     case 2: checkText(bytes) { bytes in checkpoints(bytes) }
-    case 3: check(bytes) { CleanShutdownMark(decoding: $0)?.encoded }
+    case 3: check(bytes) { CleanShutdownMarker(decoding: $0)?.encoded }
     case 4: check(bytes) { PartitionMetadata(decoding: $0)?.encoded }
     case 5: _ = try? MetaProperties.parse(bytes, path: "")
     case 6: checkProducers(bytes)
@@ -70,7 +70,7 @@ private func checkIndex(_ bytes: [UInt8]) {
         else { return }
         // An accepted index must be usable.
         for entry in index.offsets.prefix(16) {
-            _ = index.place(for: base + Int64(entry.relativeOffset))
+            _ = index.location(for: base + Int64(entry.relativeOffset))
         }
         for entry in index.times.prefix(16) { _ = index.offset(before: entry.timestamp) }
         let (newOffsets, newTimes) = index.encoded(segmentSize: size)

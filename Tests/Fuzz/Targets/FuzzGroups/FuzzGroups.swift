@@ -54,7 +54,7 @@ private func checkRecord(_ bytes: [UInt8]) {
 
     var groups = GroupCoordinator(settings: GroupSettings(), topics: Topics(), seed: 1)
     groups.replay(record)
-    _ = groups.loaded(now: .zero, wallClock: 0)
+    _ = groups.finishLoading(now: .zero, wallClock: 0)
     groups.checkInvariants()
 }
 

@@ -80,7 +80,7 @@ private func check(_ bytes: [UInt8], _ options: [UInt8]) throws {
     guard let (log, report) = open(isClean: options[0] & 1 != 0, known: known, start: noted)
     else { return }
     walk(log)
-    if report.isDamaged {
+    if report.isCorrupt {
         try log.truncate(to: log.logStartOffset)
     } else if report.outcome != .trusted, known == 0 {
         let flaw = try log.verify()
@@ -104,7 +104,7 @@ private func check(_ bytes: [UInt8], _ options: [UInt8]) throws {
         return invariant(false, "it can't be opened again")
     }
     invariant(
-        !second.isDamaged && again.logStartOffset == start && again.logEndOffset == end,
+        !second.isCorrupt && again.logStartOffset == start && again.logEndOffset == end,
         "it ends at \(again.logEndOffset) instead of \(end): \(second)")
 }
 

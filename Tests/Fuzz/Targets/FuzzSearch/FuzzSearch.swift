@@ -42,7 +42,7 @@ public func fuzz(_ data: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
 private func finds(_ filter: RecordFilter, in batch: ByteBuffer) -> Bool {
     var search = RecordSearch(filter, maxHits: 1, maxHitBytes: 20)
     do {
-        _ = try search.look(through: batch, at: 0..<1, leavingOut: AbortedRecords())
+        _ = try search.scan(through: batch, at: 0..<1, leavingOut: AbortedRecords())
     } catch {
         invariant(false, "a valid batch can't be searched: \(error)")
     }

@@ -27,7 +27,7 @@ public func fuzz(_ data: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     let (token, json) = (
         String(decoding: line, as: UTF8.self), Array(input.dropFirst(line.count + 1))
     )
-    let (rules, now) = (TokenRules(issuer: "i", audiences: ["a", "K"]), 1_500_000 as Int64)
+    let (rules, now) = (TokenValidator(issuer: "i", audiences: ["a", "K"]), 1_500_000 as Int64)
     if let issuerKeys, let (user, end) = try? rules.check(token, keys: issuerKeys, now: now) {
         invariant(
             user == Principal(name: "alice") && end == 2_000_000, "a forged token is accepted")

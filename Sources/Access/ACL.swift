@@ -1,0 +1,84 @@
+package import Essentials
+
+/// An access control entry: it allows or denies a principal an operation on resources (KIP-11, KIP-290).
+package struct ACL: Hashable, Sendable {
+    /// The resource pattern that an ACL applies to.
+    package struct Scope: Hashable, Sendable {
+        /// The name `*` matches all resources of the kind.
+        package var resource: AccessResource
+        /// Whether all names that start with the resource's name match.
+        package var isPrefix: Bool
+
+        package init(_ resource: AccessResource, isPrefix: Bool = false) {
+            self.resource = resource
+            self.isPrefix = isPrefix && resource.kind != .cluster
+        }
+
+        package func covers(name: String) -> Bool {
+            isPrefix
+                ? name.starts(with: resource.name)
+                : resource.name == name || resource.name == "*"
+        }
+    }
+
+    /// `User:alice`, `User:*` or `Role:readers`.
+    @Bytewise package var principal: String
+    /// An IP address, or `*`.
+    package var host: String
+    package var operation: AccessOperation
+    package var scope: Scope
+    package var denies: Bool
+
+    package init(
+        _ principal: String, _ operation: AccessOperation, _ scope: Scope, host: String = "*",
+        denies: Bool = false
+    ) {
+        self.principal = principal
+        self.host = host
+        self.operation = operation
+        self.scope = scope
+        self.denies = denies
+    }
+
+    func covers(_ wanted: AccessOperation) -> Bool {
+        operation == .all || operation == wanted || !denies && operation.implies(wanted)
+    }
+
+    /// The arguments of `millrace acl add` and `millrace acl delete` for this ACL.
+    ///
+    /// Names are shell-quoted, because clients choose them and operators paste this text.
+    package var arguments: String {
+        let resource = scope.resource
+        var words = [
+            Self.option(
+                principal.utf8.starts(with: "Role:".utf8) ? "role" : "user",
+                String(decoding: principal.utf8.dropFirst(5), as: UTF8.self)),
+            Self.option(denies ? "deny" : "allow", operation.name),
+            resource.kind == .cluster
+                ? "--cluster" : Self.option(resource.kind.name, resource.name),
+        ]
+        if scope.isPrefix { words.append("--prefix") }
+        if host != "*" { words.append(Self.option("host", host)) }
+        return words.joined(separator: " ")
+    }
+
+    private static func option(_ name: String, _ value: String) -> String {
+        let isPlain = value.allSatisfy {
+            $0.isASCII && ($0.isLetter || $0.isNumber || "._-".contains($0))
+        }
+        let escaped = value.unicodeScalars.map { $0 == "'" ? #"'\''"# : String($0) }.joined()
+        return "--\(name)\(value.utf8.first == UInt8(ascii: "-") ? "=" : " ")"
+            + (isPlain && !value.isEmpty ? value : "'\(escaped)'")
+    }
+}
+
+extension ACL: Comparable {
+    package static func < (left: ACL, right: ACL) -> Bool { left.order < right.order }
+
+    private var order: (Bytewise, Int8, String, Int8, String, Int) {
+        (
+            _principal, scope.resource.kind.rawValue, scope.resource.name, operation.rawValue, host,
+            (scope.isPrefix ? 2 : 0) + (denies ? 1 : 0)
+        )
+    }
+}

@@ -1,0 +1,68 @@
+import Essentials
+import Millrace
+import Synchronization
+
+/// Reports persistent retries and throttling on standard error, so that a slow command explains its delay.
+package final class RetryNotice: Sendable {
+    private struct State {
+        /// The times of the first and of the latest failure in the current series.
+        var since: MonotonicTime?
+        var seenAt: MonotonicTime?
+        var lastMessage: String?
+        var reportedAt: MonotonicTime?
+        var throttleNotices = TokenBucket()
+    }
+
+    /// Shorter outages, such as a leader change, are not reported.
+    private static let reportDelay = Duration.milliseconds(1_500)
+    /// After this long without a failure, the next one starts a new series.
+    private static let resetInterval = Duration.seconds(5)
+    /// The minimum intervals between two different messages, and between two identical ones.
+    private static let interval = Duration.seconds(2)
+    private static let repeatInterval = Duration.seconds(15)
+
+    // Failures are reported both from the client's event loop and from tasks.
+    private let state = Mutex(State())
+
+    /// The last reported retry reason, if there was a failure recently.
+    var reason: String? {
+        state.withLock { state in
+            guard let seenAt = state.seenAt, SystemClock.now - seenAt < Self.resetInterval else {
+                return nil
+            }
+            return state.lastMessage
+        }
+    }
+
+    /// Reports, at a limited rate, that a quota is throttling the command.
+    func throttled(_ details: String) {
+        let isDue = state.withLock { state in
+            state.throttleNotices.admit(oncePer: Self.repeatInterval, now: SystemClock.now)
+        }
+        if isDue { printError("millrace: throttled by a quota: waited \(details)") }
+    }
+
+    /// Records a failure that the client will retry.
+    func retried(_ error: MillraceError) {
+        // This error is expected briefly, while the metadata of a new topic propagates.
+        guard error.code != .unknownTopicOrPartition else { return }
+        let isDue = state.withLock { state in
+            let now = SystemClock.now
+            if let seenAt = state.seenAt, now - seenAt > Self.resetInterval { state.since = nil }
+            state.seenAt = now
+            let since = state.since ?? now
+            state.since = since
+            guard now - since >= Self.reportDelay else { return false }
+            if let reportedAt = state.reportedAt {
+                let pause = state.lastMessage == error.message ? Self.repeatInterval : Self.interval
+                guard now - reportedAt >= pause else { return false }
+            }
+            state.lastMessage = error.message
+            state.reportedAt = now
+            return true
+        }
+        if isDue { printError("millrace: retrying: \(error.message)") }
+    }
+
+    package init() {}
+}

@@ -1,0 +1,73 @@
+import Essentials
+import NIOCore
+import NodeCore
+import Replication
+
+/// The follower appends of one fetch response on one event loop, which are reported to the fetcher once durable.
+final class FollowerAppendBatch: @unchecked Sendable {
+    // Sendable: created by the fetcher, and then used on the replicas' event loop only.
+
+    private let fetcher: ReplicaFetcher
+    private let connection: any LeaderConnection
+    private var deliveries: [FollowerDelivery]
+    /// The replicas that have become durable in this turn of the event loop.
+    private var settled: [Replica] = []
+
+    init(
+        fetcher: ReplicaFetcher, connection: any LeaderConnection, deliveries: [FollowerDelivery]
+    ) {
+        self.fetcher = fetcher
+        self.connection = connection
+        self.deliveries = deliveries
+    }
+
+    func run() {
+        var moved: [(TopicPartition, PartitionFollower.Position)] = []
+        var failed: [(id: TopicPartition, fetchID: UInt64, isFull: Bool)] = []
+        var unsynced: [Replica] = []
+        var size = 0
+        for delivery in deliveries {
+            let replica = delivery.replica
+            if delivery.isCounted { size += delivery.content.byteCount }
+            switch replica.receive(delivery) {
+            case .moved(let position, let isUnsynced):
+                if isUnsynced { unsynced.append(replica) }
+                // The leader commits only durable records, so the next fetch waits for the flush and reports it, unless
+                // the leader has more records already. After an empty response the last fetch is still pending.
+                if isUnsynced ? delivery.hasMore : !delivery.content.isEmpty {
+                    moved.append((replica.id, position))
+                }
+            case .failed, .ignored:
+                failed.append((replica.id, delivery.fetchID, isFull: false))
+            case .full:
+                failed.append((replica.id, delivery.fetchID, isFull: true))
+            }
+        }
+        // The records may be slices of a large buffer.
+        deliveries = []
+        // Small appends have nothing to report until they are flushed.
+        if size > 0 || !moved.isEmpty || !failed.isEmpty {
+            fetcher.eventLoop.runNow { [fetcher, connection, size, moved, failed] in
+                connection.consumed(size)
+                fetcher.settled(moved)
+                for (id, fetchID, isFull) in failed {
+                    fetcher.failed(id, fetchID: fetchID, isFull: isFull)
+                }
+            }
+        }
+        for replica in unsynced { replica.afterFlushAndStartMove { self.settled(replica) } }
+    }
+
+    private func settled(_ replica: Replica) {
+        settled.append(replica)
+        guard settled.count == 1 else { return }
+        replica.eventLoop.assumeIsolated().execute {
+            let moved = self.settled.compactMap { replica in
+                replica.follower.map { (replica.id, $0.position) }
+            }
+            self.settled = []
+            let fetcher = self.fetcher
+            fetcher.eventLoop.runNow { fetcher.settled(moved) }
+        }
+    }
+}
