@@ -27,7 +27,7 @@ struct GroupConfigureCommand: AsyncParsableCommand {
         help: "How long a worker may hold a record before it is redelivered. Initially 30000.")
     var lockMs: Int32?
 
-    @Option(help: "Maximum delivery attempts before a record is archived (abandoned). Initially 5.")
+    @Option(help: "Maximum delivery attempts before a record is discarded. Initially 5.")
     var maxDeliveries: Int32?
 
     @Option(
