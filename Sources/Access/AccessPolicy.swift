@@ -64,13 +64,13 @@ package struct AccessPolicy: Sendable {
         of operation: AccessOperation, onTopicsUnder prefix: String, user: String, host: String,
         in image: AccessImage, where isRequested: (String) -> Bool
     ) -> Decision? {
-        var first: (name: String, verdict: Decision)?
+        var first: (name: String, decision: Decision)?
         for scope in image.rules.scopes(of: .topic, under: prefix) {
             let name = scope.resource.name
             if let first, first.name <= name { continue }
             let decision = decide(operation, scope, user: user, host: host, in: image)
             if !decision.allows, scope.isPrefix || isRequested(name) { first = (name, decision) }
         }
-        return first?.verdict
+        return first?.decision
     }
 }

@@ -27,6 +27,9 @@ struct DuplicateRegistrations: Sendable {
     }
 
     /// Records a registration attempt, and returns whether the holder has proven alive since the first attempt.
+    ///
+    /// C2: the attempt is rejected either way; the result decides whether it is reported as a duplicate or may be
+    /// retried.
     mutating func isProvenAlive(to incarnation: UniqueID) -> Bool {
         guard let attempt = attempts[incarnation] else {
             if attempts.count >= Self.maxCount { attempts = [:] }

@@ -70,6 +70,7 @@ struct PartitionUpdate {
             unusable.append(full)
         }
         func canServe(_ replica: NodeID) -> Bool {
+            // C3: a fenced broker is not active, so it leaves the ISR and cannot be elected.
             isActive(replica) && !unusable.contains(replica)
         }
         var distrusted = distrusted

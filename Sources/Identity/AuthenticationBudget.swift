@@ -73,7 +73,8 @@ package struct AuthenticationBudget: Sendable {
         waiters.removeAll { now - $0.due > Self.grace }
         let index = waiters.firstIndex { $0.connection == caller.connection && $0.payer == payer }
         let ahead = waiters[..<(index ?? waiters.count)].count { $0.payer == payer }
-        // An attempt whose failure would cause no debt delays nobody. If it queued, steady arrivals would keep the queue full.
+        // An attempt whose failure would cause no debt delays no other. If it queued, steady arrivals would keep the
+        // queue full.
         let isTurn = debt + (ahead == 0 ? .zero : Self.maxCharge) <= .zero
         let delay = min(max(debt, .zero), .seconds(1)) + Self.spacing * ahead + .milliseconds(1)
         var failure = Failure(

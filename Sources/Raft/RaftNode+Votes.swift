@@ -67,7 +67,8 @@ extension RaftNode {
             return request.isPreVote && isNewEnough
         case .unattached, .prospective:
             guard !request.isPreVote else { return isNewEnough }
-            // R2: one candidate per epoch. `respond` holds the response until the vote is durable.
+            // R1, R2: one candidate per epoch, so no two can both win a majority. `respond` holds the response until
+            // the vote is durable.
             let isFree = election.votedFor == nil || election.votedFor == request.candidate
             return isNewEnough && election.leader == nil && (isFree || breaks(.voteTwice))
         }

@@ -321,6 +321,7 @@ package struct RaftNode: Sendable {
 
     // MARK: - Randomness
 
+    /// R24: the timeout is randomized, so that split votes do not repeat and a stable majority elects a leader.
     mutating func randomElectionTimeout() -> Duration {
         random(in: config.electionTimeout...(config.electionTimeout * 2))
     }

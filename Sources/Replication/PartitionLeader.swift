@@ -172,7 +172,7 @@ package struct PartitionLeader: Sendable {
     /// - Parameter epochEnd: returns the local log's end offset for an epoch.
     package mutating func fetched(
         _ fetch: FollowerFetch, epochEnd: (LeaderEpoch) -> EpochEnd, now: MonotonicTime
-    ) -> (verdict: FollowerFetchDecision, effects: [Effect]) {
+    ) -> (decision: FollowerFetchDecision, effects: [Effect]) {
         // P9: serve only the exact leader epoch. P17: followers of a newer leader therefore never advance a replaced
         // leader's high watermark.
         guard fetch.leaderEpoch == leaderEpoch || breaks(.countOldEpochs) else {

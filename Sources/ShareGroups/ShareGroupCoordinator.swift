@@ -156,7 +156,7 @@ package struct ShareGroupCoordinator: Sendable {
     /// - Returns: the error, if any, for each acknowledgement.
     package mutating func acknowledge(
         _ acknowledgements: [(
-            partition: TopicPartition, offsets: Range<Offset>, verdict: AcknowledgeType
+            partition: TopicPartition, offsets: Range<Offset>, type: AcknowledgeType
         )],
         by consumer: String, leaves: ((TopicPartition) -> Bool)? = nil, in group: String,
         at time: CoordinatorTime
@@ -169,9 +169,9 @@ package struct ShareGroupCoordinator: Sendable {
         }
         let applied = change(group) { shareGroup in
             let settings = shareGroup.settings
-            let applied = acknowledgements.map { id, offsets, verdict in
+            let applied = acknowledgements.map { id, offsets, type in
                 shareGroup.change(id) {
-                    $0.acknowledge(verdict, to: offsets, by: consumer, settings, at: time)
+                    $0.acknowledge(type, to: offsets, by: consumer, settings, at: time)
                 }
                     == true
             }

@@ -16,6 +16,7 @@ extension Log {
         }
         var batches = batches
         var headers = headers
+        // P14: offsets are assigned from the log end, so a later append follows every acknowledged one.
         var next = logEndOffset
         var index = batches.readerIndex
         for number in headers.indices {

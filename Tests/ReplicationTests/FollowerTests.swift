@@ -246,19 +246,19 @@ struct FollowerFetchDecisionTests {
     }
 
     @Test func agreeingLogsAreServed() {
-        #expect(leader().fetch(by: 2, at: 20, lastFetched: 5).verdict == .serve)
-        #expect(leader().fetch(by: 2, at: 12, lastFetched: 5).verdict == .serve)
-        #expect(leader().fetch(by: 2, at: 10, lastFetched: 4).verdict == .serve)
-        #expect(leader().fetch(by: 2, at: 0, lastFetched: LeaderEpoch.none).verdict == .serve)
+        #expect(leader().fetch(by: 2, at: 20, lastFetched: 5).decision == .serve)
+        #expect(leader().fetch(by: 2, at: 12, lastFetched: 5).decision == .serve)
+        #expect(leader().fetch(by: 2, at: 10, lastFetched: 4).decision == .serve)
+        #expect(leader().fetch(by: 2, at: 0, lastFetched: LeaderEpoch.none).decision == .serve)
     }
 
     @Test func aLongerOrUnknownEpochDiverges() {
         let longer = leader().fetch(by: 2, at: 12, lastFetched: 4)
-        #expect(longer.verdict == .diverging(EpochEnd(epoch: 4, endOffset: 10)))
+        #expect(longer.decision == .diverging(EpochEnd(epoch: 4, endOffset: 10)))
         let unknown = leader().fetch(by: 2, at: 15, lastFetched: 6)
-        #expect(unknown.verdict == .diverging(EpochEnd(epoch: 5, endOffset: 20)))
+        #expect(unknown.decision == .diverging(EpochEnd(epoch: 5, endOffset: 20)))
         let beyond = leader().fetch(by: 2, at: 25, lastFetched: 7)
-        #expect(beyond.verdict == .diverging(EpochEnd(epoch: 7, endOffset: 20)))
+        #expect(beyond.decision == .diverging(EpochEnd(epoch: 7, endOffset: 20)))
     }
 
     @Test("P8: a diverging fetch is not counted")
@@ -275,10 +275,10 @@ struct FollowerFetchDecisionTests {
     @Test("P9: only the exact leader epoch is served")
     func onlyTheExactLeaderEpochIsServed() {
         #expect(
-            leader().fetch(by: 2, at: 0, leaderEpoch: 6).verdict == .refused(.fencedLeaderEpoch))
+            leader().fetch(by: 2, at: 0, leaderEpoch: 6).decision == .refused(.fencedLeaderEpoch))
         #expect(
-            leader().fetch(by: 2, at: 0, leaderEpoch: 8).verdict == .refused(.unknownLeaderEpoch))
-        #expect(leader().fetch(by: 9, at: 0).verdict == .refused(.notAReplica))
+            leader().fetch(by: 2, at: 0, leaderEpoch: 8).decision == .refused(.unknownLeaderEpoch))
+        #expect(leader().fetch(by: 9, at: 0).decision == .refused(.notAReplica))
     }
 
     @Test("L23: positions where nothing can be compared are out of range")
@@ -286,10 +286,11 @@ struct FollowerFetchDecisionTests {
         let harness = LeaderHarness(
             epoch: 7, logEnd: 20, highWatermark: 20, logStart: 10)
         harness.epochs = [(5, 10), (7, 20)]
-        #expect(harness.fetch(by: 2, at: 3, lastFetched: 4).verdict == .refused(.offsetOutOfRange))
-        #expect(harness.fetch(by: 2, at: 15, lastFetched: 4).verdict == .refused(.offsetOutOfRange))
+        #expect(harness.fetch(by: 2, at: 3, lastFetched: 4).decision == .refused(.offsetOutOfRange))
         #expect(
-            harness.fetch(by: 2, at: 30, lastFetched: LeaderEpoch.none).verdict
+            harness.fetch(by: 2, at: 15, lastFetched: 4).decision == .refused(.offsetOutOfRange))
+        #expect(
+            harness.fetch(by: 2, at: 30, lastFetched: LeaderEpoch.none).decision
                 == .refused(.offsetOutOfRange))
     }
 }

@@ -173,7 +173,7 @@ struct InSyncReplicasTests {
         let leader = LeaderHarness(isr: [1, 2])
         #expect(leader.broker(3, epoch: 301) == [])
         let late = leader.fetch(by: 3, at: 0, brokerEpoch: 300)
-        #expect(late.verdict == .refused(.staleBrokerEpoch))
+        #expect(late.decision == .refused(.staleBrokerEpoch))
         #expect(late.effects == [])
     }
 
@@ -183,18 +183,18 @@ struct InSyncReplicasTests {
         #expect(leader.write(to: 5) == [])
         #expect(leader.fetch(by: 2, at: 5).effects == [])
         let forged = leader.fetch(by: 3, at: 5, brokerEpoch: BrokerEpoch(1 << 60))
-        #expect(forged.verdict == .refused(.unknownBrokerEpoch))
+        #expect(forged.decision == .refused(.unknownBrokerEpoch))
         #expect(forged.effects == [])
         // The running one is served as before, and counts.
         let honest = leader.fetch(by: 3, at: 5)
-        #expect(honest.verdict == .serve)
+        #expect(honest.decision == .serve)
         #expect(honest.effects == [.advanceHighWatermark(to: 5)])
     }
 
     @Test func aRestartedFollowerIsServedOnceItsRegistrationIsKnown() {
         let leader = LeaderHarness(isr: [1, 2])
         #expect(
-            leader.fetch(by: 3, at: 0, brokerEpoch: 301).verdict == .refused(.unknownBrokerEpoch))
+            leader.fetch(by: 3, at: 0, brokerEpoch: 301).decision == .refused(.unknownBrokerEpoch))
         #expect(leader.broker(3, epoch: 301) == [])
         #expect(leader.fetch(by: 3, at: 0).effects == [leader.proposal([1, 2, 3])])
     }
@@ -227,7 +227,7 @@ struct InSyncReplicasTests {
         #expect(after.start() == [])
         #expect(after.wait(.seconds(1)) == [])
         #expect(
-            after.fetch(by: 3, at: 0, leaderEpoch: 5).verdict == .refused(.fencedLeaderEpoch))
+            after.fetch(by: 3, at: 0, leaderEpoch: 5).decision == .refused(.fencedLeaderEpoch))
         #expect(after.wait(.seconds(1)) == [])
         #expect(after.fetch(by: 3, at: 0).effects == [after.proposal([1, 2, 3])])
     }

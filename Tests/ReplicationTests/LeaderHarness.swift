@@ -75,7 +75,7 @@ final class LeaderHarness {
         by follower: NodeID, at position: Offset, durable: Offset? = nil,
         brokerEpoch: BrokerEpoch? = nil, leaderEpoch: LeaderEpoch? = nil,
         lastFetched: LeaderEpoch? = nil
-    ) -> (verdict: FollowerFetchDecision, effects: [PartitionLeader.Effect]) {
+    ) -> (decision: FollowerFetchDecision, effects: [PartitionLeader.Effect]) {
         let ownEpoch =
             epochs.last { $0.start < position }?.epoch ?? (position == 0 ? .none : 0)
         let fetch = FollowerFetch(

@@ -203,12 +203,12 @@ package final class FaultyDisk: FileSystem, @unchecked Sendable {
     }
 
     package func size(of path: String) throws(FileError) -> Int? {
-        try checkIsThere("look at", path)
+        try checkIsThere("stat", path)
         return try disk.size(of: path)
     }
 
     package func modificationTime(of path: String) throws(FileError) -> Int64? {
-        try checkIsThere("look at", path)
+        try checkIsThere("stat", path)
         return try disk.modificationTime(of: path)
     }
 
@@ -218,7 +218,7 @@ package final class FaultyDisk: FileSystem, @unchecked Sendable {
     }
 
     package func isDirectory(_ path: String) throws(FileError) -> Bool {
-        try checkIsThere("look at", path)
+        try checkIsThere("stat", path)
         return try disk.isDirectory(path)
     }
 
@@ -255,7 +255,7 @@ package final class FaultyDisk: FileSystem, @unchecked Sendable {
     }
 
     package func space(at path: String) throws(FileError) -> FileSystemSpace? {
-        try checkIsThere("look at", path)
+        try checkIsThere("stat", path)
         return condition.withLock { state.spaces[path] }
     }
 
@@ -295,7 +295,7 @@ private final class FaultyFile: File {
     }
 
     func size() throws(FileError) -> Int {
-        try disk.checkIsThere("look at", path)
+        try disk.checkIsThere("stat", path)
         return try file.size()
     }
 

@@ -154,7 +154,7 @@ package final class SimulatedDisk: FileSystem {
     }
 
     package func size(of path: String) throws(FileError) -> Int? {
-        try call("look at", path, changes: false) { $0.find(path)?.current.count }
+        try call("stat", path, changes: false) { $0.find(path)?.current.count }
     }
 
     package func contents(of directory: String) throws(FileError) -> [String] {
@@ -167,7 +167,7 @@ package final class SimulatedDisk: FileSystem {
     }
 
     package func isDirectory(_ path: String) throws(FileError) -> Bool {
-        try call("look at", path, changes: false) { $0.find(path)?.isDirectory ?? false }
+        try call("stat", path, changes: false) { $0.find(path)?.isDirectory ?? false }
     }
 
     @discardableResult
@@ -425,7 +425,7 @@ private final class SimulatedFile: File {
     }
 
     func size() throws(FileError) -> Int {
-        try disk.file("look at", path, boot, changes: false) { _ in inode.current.count }
+        try disk.file("stat", path, boot, changes: false) { _ in inode.current.count }
     }
 
     func read(

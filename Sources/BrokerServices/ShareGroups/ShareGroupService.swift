@@ -157,7 +157,7 @@ package struct ShareGroupService: Sendable {
                     partition: TopicPartition(
                         topic: image.topicIDs[wire.topic] ?? .zero, partition: wire.partition),
                     offsets: Offset(wire.offset)..<Offset(wire.offset + Int64(max(1, wire.count))),
-                    verdict: try AcknowledgeType(wire)
+                    type: try AcknowledgeType(wire)
                 )
             }
             try shareGroups.change(call) { coordinator, time throws(Failure) in

@@ -53,11 +53,13 @@ struct AssignmentNetwork {
         var classesOfTopic = [[(number: Int, rack: String?)]](
             repeating: [], count: table.topics.count)
         let classOfMember = members.map { member in
-            let team = MemberClass(topics: topics[member], rack: table.members[member].rack)
-            if let number = classNumbers[team] { return number }
+            let memberClass = MemberClass(topics: topics[member], rack: table.members[member].rack)
+            if let number = classNumbers[memberClass] { return number }
             let number = classNumbers.count
-            classNumbers[team] = number
-            for topic in team.topics { classesOfTopic[topic].append((number, team.rack)) }
+            classNumbers[memberClass] = number
+            for topic in memberClass.topics {
+                classesOfTopic[topic].append((number, memberClass.rack))
+            }
             return number
         }
 
@@ -92,19 +94,20 @@ struct AssignmentNetwork {
             }
             self.keepers.append(keepers)
             var edges: [Edge] = []
-            for team in classesOfTopic[bundle.topic] {
-                let cost = moveCost + Self.rackCost(bundle, team.rack)
-                let end = firstClassNode + team.number
+            for memberClass in classesOfTopic[bundle.topic] {
+                let cost = moveCost + Self.rackCost(bundle, memberClass.rack)
+                let end = firstClassNode + memberClass.number
                 edges.append(
-                    (team.number, network.connect(node, to: end, capacity: size, cost: cost)))
+                    (memberClass.number, network.connect(node, to: end, capacity: size, cost: cost))
+                )
             }
             classEdges.append(edges)
         }
         for (index, member) in members.enumerated() {
             let node = firstMemberNode + index
-            let team = classOfMember[index]
-            memberEdges[team].append(
-                (member, network.connect(firstClassNode + team, to: node, capacity: total)))
+            let memberClass = classOfMember[index]
+            memberEdges[memberClass].append(
+                (member, network.connect(firstClassNode + memberClass, to: node, capacity: total)))
             loads.append([
                 network.connect(node, to: FlowNetwork.sink, capacity: average),
                 network.connect(node, to: FlowNetwork.sink, capacity: 1, cost: imbalanceCost),
@@ -130,13 +133,13 @@ struct AssignmentNetwork {
     }
 
     /// Returns how many partitions of the bundle move to each member class.
-    func taken(of bundle: Int) -> [(team: Int, count: Int)] {
+    func taken(of bundle: Int) -> [(memberClass: Int, count: Int)] {
         classEdges[bundle].map { ($0.number, network.flow($0.arc)) }
     }
 
     /// Returns how many new partitions each member of a class receives.
-    func recipients(in team: Int) -> [(member: Int, count: Int)] {
-        memberEdges[team].map { ($0.number, network.flow($0.arc)) }.filter { $0.1 > 0 }
+    func recipients(in memberClass: Int) -> [(member: Int, count: Int)] {
+        memberEdges[memberClass].map { ($0.number, network.flow($0.arc)) }.filter { $0.1 > 0 }
     }
 
     /// Returns the subproblems that are still unbalanced.

@@ -59,14 +59,14 @@ struct UniformAssignment {
                     rest.append(partition)
                 }
             }
-            for (team, count) in network.taken(of: place) {
-                pools[team] += rest.suffix(count)
+            for (memberClass, count) in network.taken(of: place) {
+                pools[memberClass] += rest.suffix(count)
                 rest.removeLast(count)
             }
         }
-        for (team, pool) in pools.enumerated() {
+        for (memberClass, pool) in pools.enumerated() {
             // Round-robin, so that the partitions of a busy topic spread over several members.
-            var recipients = network.recipients(in: team)
+            var recipients = network.recipients(in: memberClass)
             var rest = pool[...]
             while !recipients.isEmpty {
                 for (place, partition) in zip(recipients.indices, rest) {

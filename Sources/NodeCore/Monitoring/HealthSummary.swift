@@ -48,6 +48,7 @@ package struct HealthSummary: Sendable, Equatable {
 
     /// - Parameter listsProblems: whether the caller also shows `problems`, so that `message` need not refer to them.
     package init(_ facts: Facts, listsProblems: Bool = false) {
+        // H2: the summary keeps no state, so it recovers once the findings end. Informational ones do not count.
         let problems = facts.problems.filter { !$0.isNote }.map(\.text)
         let note = facts.problems.first(where: \.isNote).map { ". \($0.text)" } ?? ""
         let (down, silentVoters, unhealthyPartitions) = (

@@ -51,7 +51,7 @@ extension QuorumNode {
         }
         guard case .receiving(let partial) = running.snapshots.download, partial.id == id,
             partial.position == position
-        else { throw FileError("go on with", "a partial snapshot", code: 2) }
+        else { throw FileError("resume", "a partial snapshot", code: 2) }
         return partial
     }
 

@@ -138,7 +138,7 @@ package struct FileError: Error, Hashable, Sendable {
     /// The fake disks of the tests use the same verbs, and call all their syncs "sync ...".
     package enum Operation: String {
         case open, create, read, list, write, truncate, rename, remove, sync
-        case stat = "look at"
+        case stat
         case createDirectory = "make the directory"
         case syncFileSystem = "sync file system"
     }

@@ -109,7 +109,7 @@ package struct LocalFileSystem: FileSystem {
     package func space(at path: String) throws(FileError) -> FileSystemSpace? {
         var figures = statvfs()
         guard statvfs(path, &figures) == 0 else {
-            throw FileError("look at the file system of", path, code: errno)
+            throw FileError("stat the file system of", path, code: errno)
         }
         let block = Int(clamping: figures.f_frsize)
         let free = Int(clamping: figures.f_bavail).multipliedReportingOverflow(by: block)
