@@ -77,7 +77,7 @@ struct BenchQueueCommand: AsyncParsableCommand {
         try await admin.deleteQueue(group)
     }
 
-    /// Runs the workers until they have accepted `count` records.
+    /// Runs the share consumers until they have accepted `count` records.
     private func runWorkers(
         _ count: Int, of topic: String, in group: String, _ client: MillraceClient,
         _ handler: @escaping @Sendable (ConsumedRecord) -> Void

@@ -127,6 +127,6 @@ extension MillraceError.Code {
     public static let invalidProducerIDMapping = Self(.invalidProducerIDMapping)
     public static let invalidTransactionTimeout = Self(.invalidTransactionTimeout)
     public static let transactionalIDNotFound = Self(.transactionalIDNotFound)
-    /// The worker does not hold the record's acquisition lock.
+    /// The share consumer does not hold the record's acquisition lock.
     public static let invalidRecordState = Self(.invalidRecordState)
 }

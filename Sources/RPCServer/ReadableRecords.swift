@@ -61,7 +61,7 @@ enum ReadableRecords {
         }
     }
 
-    /// Decodes the records from `offset` on, without control records and the aborted records in `leftOut`.
+    /// Decodes the records from `offset` on, without control records and the records in `aborted`.
     ///
     /// Stops after `maxRecords`, since compressed batches may hold very many, or after the record that reaches
     /// `maxBytes`.

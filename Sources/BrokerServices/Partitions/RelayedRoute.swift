@@ -7,8 +7,8 @@ package import NIOCore
 /// it returns to the leader, and asks for a replica again with exponential backoff.
 package struct RelayedRoute {
     package enum Step: Equatable {
-        /// If `asks`, the fetch carries this broker's rack, and the leader may name a replica instead of returning
-        /// records.
+        /// If `selectsReplica`, the fetch carries this broker's rack, and the leader may name a replica instead of
+        /// returning records.
         case leader(asks: Bool)
         case replica(NodeID)
     }

@@ -119,7 +119,7 @@ extension Admin {
     /// - Throws: `INVALID_REQUEST` for an unclean election without partitions, or a common error (see `Admin`).
     public func electLeaders(
         _ election: ElectionType, of partitions: [TopicPartition] = []
-    ) async throws(MillraceError) -> (elected: [ElectedLeader], refused: [PartitionError]) {
+    ) async throws(MillraceError) -> (elected: [ElectedLeader], failed: [PartitionError]) {
         var request = WireElectLeadersRequest()
         for (topic, names) in Dictionary(grouping: partitions, by: \.topic)
             .sorted(by: { $0.key < $1.key })
@@ -136,7 +136,7 @@ extension Admin {
         let response: WireElectLeadersResponse = try await core.callAny(
             Self.service + "ElectLeaders", request)
         var elected: [ElectedLeader] = []
-        var refused: [PartitionError] = []
+        var failed: [PartitionError] = []
         for result in response.results {
             let name = TopicPartition(topic: result.topic, partition: result.partition)
             if result.error.isEmpty {
@@ -149,14 +149,14 @@ extension Admin {
                     ElectedLeader(
                         partition: name, leader: result.leader, firstLostOffset: end?.logEndOffset))
             } else {
-                refused.append(
+                failed.append(
                     PartitionError(
                         partition: name,
                         error: MillraceError(
                             code: .init(rawValue: result.error), message: result.errorMessage)))
             }
         }
-        return (elected, refused)
+        return (elected, failed)
     }
 
     /// Returns the log ends of these partitions on all unfenced brokers.

@@ -5,7 +5,7 @@ import SwiftProtobuf
 
 /// The settings of a share group, of which `Admin.configureQueue` changes only those that are not `nil`.
 public struct QueueSettings: Sendable, Hashable {
-    /// Whether the group starts at the end of a new partition; if unset, the first worker decides.
+    /// Whether the group starts at the end of a new partition; if unset, the first consumer decides.
     public var startsAtEnd: Bool?
     /// The acquisition lock duration, 30 s by default.
     public var lockDuration: Duration?
@@ -60,7 +60,7 @@ public struct QueueDescription: Sendable, Hashable {
 
     public var name: String
     public var settings: QueueSettings
-    /// The workers that hold locks or are waiting for records.
+    /// The share consumers that hold locks or are waiting for records.
     public var workers: [String]
     public var partitions: [Partition]
     public var blocked: [Blocked]
@@ -77,7 +77,7 @@ extension Admin {
         return response.groups.map(QueueDescription.init)
     }
 
-    /// Returns a share group's settings, workers and partitions.
+    /// Returns a share group's settings, consumers and partitions.
     ///
     /// - Throws: `GROUP_ID_NOT_FOUND`, or a common error (see `Admin`).
     public func describeQueue(_ group: String) async throws(MillraceError) -> QueueDescription {
@@ -99,7 +99,7 @@ extension Admin {
         return QueueSettings(try await core.callQueues("Configure", request))
     }
 
-    /// Deletes a share group that has no workers.
+    /// Deletes a share group that has no consumers.
     ///
     /// - Throws: `GROUP_ID_NOT_FOUND`, `NON_EMPTY_GROUP`, or a common error (see `Admin`).
     public func deleteQueue(_ group: String) async throws(MillraceError) {
@@ -114,7 +114,7 @@ extension Admin {
     /// - Throws: `INVALID_ARGUMENT` if the group has no dead-letter topic, or an error of `describeQueue` or
     ///   `redeliver`.
     public func redeliverDeadLetters(of group: String) async throws(MillraceError) -> (
-        count: Int, gone: Int
+        count: Int, missing: Int
     ) {
         guard let topic = try await describeQueue(group).settings.deadLetterTopic, !topic.isEmpty
         else {
@@ -130,13 +130,13 @@ extension Admin {
         let deadLetters = try Consumer(
             client: client, group: group + ".redeliver", topics: [topic],
             configuration: configuration)
-        var total = (count: 0, gone: 0)
+        var total = (count: 0, missing: 0)
         do throws(MillraceError) {
             for try await batch in deadLetters {
                 let origins = try batch.all().compactMap { $0.origin(in: group) }
                 for (partition, offsets) in Dictionary(grouping: origins, by: \.partition) {
                     let count = try await redeliver(offsets.map(\.offset), of: partition, in: group)
-                    total = (total.count + count, total.gone + offsets.count - count)
+                    total = (total.count + count, total.missing + offsets.count - count)
                 }
                 try await deadLetters.commit()
             }

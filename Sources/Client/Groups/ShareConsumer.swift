@@ -27,14 +27,14 @@ public enum AcknowledgeType: Sendable, Hashable {
     case renew
 }
 
-/// A worker in a share group, which consumes topics as queues (KIP-932).
+/// A member of a share group, which consumes topics as queues (KIP-932).
 ///
-/// Any number of workers share the same partitions and acknowledge each record individually. An unacknowledged record
-/// is redelivered to any worker. `Admin.configureQueue` sets the lock duration, the delivery limit and key ordering. A
-/// record with the header `deliver-after` (decimal milliseconds since the Unix epoch) is not delivered before that
-/// time.
+/// Any number of consumers share the same partitions and acknowledge each record individually. An unacknowledged record
+/// is redelivered to any of them. `Admin.configureShareGroup` sets the lock duration, the delivery limit and key
+/// ordering. A record with the header `deliver-after` (decimal milliseconds since the Unix epoch) is not delivered
+/// before that time.
 public final class ShareConsumer: Sendable {
-    /// The name that identifies this worker in its group.
+    /// The name that identifies this consumer in its group.
     public let name: String
     private let client: MillraceClient
     private let group: String

@@ -14,8 +14,8 @@ struct GroupDescribeCommand: AsyncParsableCommand {
             OFFSET is the committed offset, the next record that the group consumes, and TIMESTAMP is that record's \
             timestamp. LAG is the number of unconsumed records, and TIME LAG is the age of the oldest one.
 
-            For a share group, the command shows the number of unfinished records in each partition, and which worker \
-            has acquired which records.
+            For a share group, the command shows the number of unfinished records in each partition, and which share \
+            consumer (WORKER) has acquired which records.
             """)
 
     @Argument(help: "The group ID.")

@@ -19,12 +19,12 @@ struct GroupConfigureCommand: AsyncParsableCommand {
 
     @Option(
         help:
-            "The start position in partitions that the group has not consumed yet. By default, the first worker decides."
+            "The start position in partitions that the group has not consumed yet. By default, the first consumer decides."
     )
     var start: Start?
 
     @Option(
-        help: "How long a worker may hold a record before it is redelivered. Initially 30000.")
+        help: "How long a consumer may hold a record before it is redelivered. Initially 30000.")
     var lockMs: Int32?
 
     @Option(help: "Maximum delivery attempts before a record is discarded. Initially 5.")
@@ -98,7 +98,7 @@ struct GroupRedeliverCommand: AsyncParsableCommand {
 }
 
 extension Admin {
-    /// Runs `consumers`, and falls back to `queue` if `name` is a share group instead of a consumer group.
+    /// Runs `consumers`, and falls back to `shareGroup` if `name` is a share group instead of a consumer group.
     func withGroup<Result>(
         _ name: String, _ consumers: () async throws -> Result,
         orQueue queue: () async throws -> Result

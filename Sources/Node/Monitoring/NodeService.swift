@@ -41,7 +41,7 @@ struct NodeService: Sendable {
             disks: try await disks())
     }
 
-    /// Whether `broker` is safe to stop, judging by this broker's metadata and the last readiness that it received.
+    /// Whether `broker` is safe to stop, based on this broker's metadata and the last readiness that it received.
     func safetyOfStop(of broker: NodeID) -> HealthStatus {
         metadata.current.safetyOfStop(of: broker, ready: lifecycle.readiness?.readyBrokers)
     }

@@ -49,7 +49,7 @@ package struct ChangeAudit {
         }
     }
 
-    /// Whether the request may have changed something, judging by `failure`.
+    /// Whether the request may have changed something, based on `failure`.
     package var mayBeChange: Bool {
         file.mayBeChange(outcome([failure?.code].compactMap { $0 }, ofParts: 0), of: caller)
     }

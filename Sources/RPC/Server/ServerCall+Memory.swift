@@ -68,7 +68,8 @@ extension ServerCall {
 
     /// Fails the call if its message arrives too slowly while others need the memory.
     ///
-    /// - Parameter isExcused: the server withholds flow-control window while earlier writes wait for disks or replicas.
+    /// - Parameter isBackpressured: the server withholds flow-control window while earlier writes wait for disks or
+    ///   replicas.
     func failIfStalled(isExcused: Bool) {
         guard !isClosed, let progress = held.progress else { return }
         if isExcused || receivedBytes - progress.bytes >= held.body / MemoryBudget.progressDivisor {

@@ -98,7 +98,7 @@ final class MemberRecords: @unchecked Sendable {
     private static let maxWait = Duration.seconds(60)
     private static let retryBackoff = TimeAmount.milliseconds(200)
 
-    /// - Parameter near: whether to read from nearby replicas, not only from leaders.
+    /// - Parameter prefersNearby: whether to read from nearby replicas, not only from leaders.
     init(
         _ wanted: WireRecordDelivery, near: Bool, for call: ServerCall, partitions: PartitionService
     ) {

@@ -41,7 +41,7 @@ extension Replica {
     /// Calls `next`, in order per producer, once the coordinator has confirmed that this partition is in the
     /// transaction.
     ///
-    /// - Parameter askCoordinator: requests the number of the open transaction, unless the leader knows it already.
+    /// - Parameter queryCoordinator: requests the number of the open transaction, unless the leader knows it already.
     package func verifyTransaction(
         _ producer: ProducerEpoch, of transactionalID: String,
         askCoordinator: @escaping (TransactionGate.Entry, ServiceCall<Int64>) -> Void,

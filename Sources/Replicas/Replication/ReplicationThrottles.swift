@@ -6,7 +6,7 @@ import Synchronization
 /// Each uses its configured rate, or else the `AdaptiveThrottleRate`.
 final class ReplicationThrottles: Sendable {
     private struct State {
-        var limits: (toHere: Int64?, fromHere: Int64?) = (nil, nil)
+        var limits: (follower: Int64?, leader: Int64?) = (nil, nil)
         var adaptiveRate = AdaptiveThrottleRate()
         /// The produce latencies since the last rate update.
         var latencies = DurationHistogram.writeLatencies
@@ -60,8 +60,8 @@ final class ReplicationThrottles: Sendable {
 
     private func apply(_ state: borrowing State) {
         let adaptiveRate = Int64(state.adaptiveRate.bytesPerSecond)
-        follower.bytesPerSecond = state.limits.toHere ?? adaptiveRate
-        leader.bytesPerSecond = state.limits.fromHere ?? adaptiveRate
+        follower.bytesPerSecond = state.limits.follower ?? adaptiveRate
+        leader.bytesPerSecond = state.limits.leader ?? adaptiveRate
     }
 }
 
