@@ -141,7 +141,7 @@ import Testing
                     reader.readableValues == ["b", "c", "d", "e"]
                 }
                 _ = try await cluster.produce(["f"], to: "t", at: 1)
-                try await cluster.eventually("what comes later") {
+                try await cluster.eventually("later records arrive") {
                     reader.readableValues == ["b", "c", "d", "e", "f"]
                 }
                 #expect(reader.values == [])
@@ -244,7 +244,7 @@ import Testing
                 #expect(reader.values.count < 30)
                 #expect(try await waiting(cluster) == 0)
                 var used = 0
-                try await cluster.eventually("all of it") {
+                try await cluster.eventually("all records arrive") {
                     let bytes = reader.bytes
                     stream.consume(bytes - used)
                     used = bytes
@@ -338,7 +338,9 @@ import Testing
             defer { late.client.close() }
             _ = try await cluster.produce(["b"], to: "t", at: 1)
             for (_, reader) in [reading, late] {
-                try await cluster.eventually("what comes later") { reader.values == ["a", "b"] }
+                try await cluster.eventually("later records arrive") {
+                    reader.values == ["a", "b"]
+                }
             }
             #expect(late.reader.responses.first?.highWatermark == 2)
 

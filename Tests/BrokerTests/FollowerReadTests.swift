@@ -65,7 +65,7 @@ extension PendingFetchTests {
                 follower, from: 0, fromReplica: true, minHighWatermark: 2)
             #expect(late.outcome == nil)
             _ = try await cluster.produce(["second"], to: "t", at: 1)
-            try await cluster.eventually("it is there") { late.count == 1 }
+            try await cluster.eventually("the fetch completes") { late.count == 1 }
             #expect(try #require(late.outcome).get().end == 2)
 
             try await cluster.block(2, 1)
@@ -95,7 +95,7 @@ extension PendingFetchTests {
             let (_, response) = try await start(leader, from: 0, minHighWatermark: 2)
             #expect(response.outcome == nil)
             _ = try await cluster.produce(["second"], to: "t", at: 1)
-            try await cluster.eventually("it is there") { response.count == 1 }
+            try await cluster.eventually("the fetch completes") { response.count == 1 }
             #expect(try #require(response.outcome).get().end == 2)
         }
     }

@@ -259,7 +259,7 @@ struct GroupCoordinationTests {
             let gap = try #require(stream.records.first { $0.hasGapStart })
             #expect(gap.partition == 0 && gap.gapStart == 1 && gap.gapEnd == 2)
             _ = try await cluster.produce(["1c"], to: "t", partition: 1, at: 2)
-            try await cluster.eventually("what comes later") {
+            try await cluster.eventually("later records arrive") {
                 stream.records.last?.records.last?.value.text == "1c"
             }
             stream.cancel()
@@ -282,7 +282,7 @@ struct GroupCoordinationTests {
             first.cancel()
             _ = try await cluster.produce(["new"], to: "t", at: 1)
             let second = try clients[0].join(join)
-            try await cluster.eventually("what came meanwhile") {
+            try await cluster.eventually("the records written meanwhile arrive") {
                 second.records.flatMap(\.records).map(\.value.text) == ["new"]
             }
             second.cancel()
@@ -323,7 +323,7 @@ struct GroupCoordinationTests {
             }
             #expect(try await waiting(at: 1) == 0)
             _ = try await cluster.produce(["b"], to: "t", at: 1)
-            try await cluster.eventually("what comes later") { values() == ["a", "b"] }
+            try await cluster.eventually("later records arrive") { values() == ["a", "b"] }
 
             try await cluster.block(2, 1)
             _ = try await cluster.produce(["c"], to: "t", at: 1, acks: .leader)

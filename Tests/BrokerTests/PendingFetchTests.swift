@@ -50,7 +50,7 @@ import Testing
         maxWait: Duration = .seconds(300), epoch: Int32? = nil, lastFetchedEpoch: Int32? = nil,
         fromReplica: Bool = false, minHighWatermark: Int64? = nil,
         brokerStatus: @escaping @Sendable () -> BrokerSessionStatus = { BrokerSessionStatus() }
-    ) async throws -> (fetch: PendingFetch, answer: RecordedResponse) {
+    ) async throws -> (fetch: PendingFetch, response: RecordedResponse) {
         let request = FetchRecordsRequest(
             partition: PartitionName(topic: "t", partition: 0), offset: Offset(offset),
             minBytes: minBytes, maxWait: maxWait,

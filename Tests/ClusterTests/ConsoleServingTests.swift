@@ -105,7 +105,7 @@ extension ClusterTests {
                 try await cluster.millrace("topic", "create", "t", "--partitions", "6")
                 try await cluster.millrace("topic", "create", "gone", "--partitions", "1")
                 try await cluster.millrace("topic", "delete", "gone")
-                try await eventually("all is well") {
+                try await eventually("the cluster is healthy") {
                     try await health() == (
                         "All is well: 1 controller, 3 brokers, and all 6 partitions in sync",
                         [false, true, true, true]

@@ -126,7 +126,7 @@ extension ClusterTests {
             // The session outlasts the test, so that only the missing response shows.
             let settings = ["broker.session.timeout.ms=120000"]
             try await Cluster.with(brokers: 2, settings: settings) { cluster in
-                try await eventually("all is well") {
+                try await eventually("the cluster is healthy") {
                     try await cluster.attempt("cluster", "health").output.contains("All is well")
                 }
                 try cluster.send(SIGSTOP, to: 2)

@@ -199,7 +199,7 @@ extension ClusterTests {
                     return last.allSatisfy { $0.isr.count == 2 && $0.leader == $0.replicas[0] }
                 }
                 try await check(lines.count, in: cluster)
-                try await eventually(within: .seconds(60), "all is well") {
+                try await eventually(within: .seconds(60), "the cluster is healthy") {
                     try await cluster.attempt("cluster", "health").output.contains("All is well")
                 }
             }

@@ -65,7 +65,7 @@ extension ClusterTests {
                     #expect(
                         await code { try await producer.transaction { _ in } } == .producerFenced)
                 }
-                try await eventually("all has ended") {
+                try await eventually("all transactions have ended") {
                     try await cluster.millrace("transaction", "describe", "transfers-1").contains(
                         "CompleteCommit")
                 }

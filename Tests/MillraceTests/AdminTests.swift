@@ -66,7 +66,7 @@ import Testing
                 let attempt = attempts.add(1, ordering: .relaxed).newValue
                 let error =
                     attempt == 1
-                    ? Failure(status: .unavailable, "the answer is lost")
+                    ? Failure(status: .unavailable, "the response is lost")
                     : Failure(.voterNotFound, "no such voter")
                 return Result<WireRemoveVoterResponse, Failure>.failure(error)
             }
@@ -99,7 +99,7 @@ import Testing
                 (request: WireTransferLeadershipRequest)
                     -> Result<WireTransferLeadershipResponse, Failure> in
                 guard attempts.add(1, ordering: .relaxed).newValue > 1 else {
-                    return .failure(Failure(status: .unavailable, "the answer is lost"))
+                    return .failure(Failure(status: .unavailable, "the response is lost"))
                 }
                 var answer = WireTransferLeadershipResponse()
                 answer.leaderID = request.to
@@ -249,8 +249,8 @@ private final class FakeNode: Sendable {
         try result.get()
     }
 
-    func answer<Request: Message & Sendable, Answer: Message & Sendable>(
-        _ method: String, _ body: @escaping @Sendable (Request) -> Result<Answer, Failure>
+    func answer<Request: Message & Sendable, Response: Message & Sendable>(
+        _ method: String, _ body: @escaping @Sendable (Request) -> Result<Response, Failure>
     ) {
         handlers.withLock { handlers in
             handlers[method] = { call in

@@ -140,7 +140,7 @@ private func batchesOfALeader() throws -> ByteBuffer {
 }
 
 /// S6: a failed sync is final.
-@Test(arguments: ["truncate", "start anew"])
+@Test(arguments: ["truncate", "truncate fully"])
 func aTruncationWhoseEpochsCannotBeWrittenForAnotherReasonEndsTheLog(what: String) throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()

@@ -236,7 +236,7 @@ import Testing
 }
 
 /// D7, S6: a failed sync is final for the whole log directory.
-@Test(arguments: ["truncate", "start anew", "advance", "recover", "checkpoint", "delete"])
+@Test(arguments: ["truncate", "truncate fully", "advance", "recover", "checkpoint", "delete"])
 func aSyncThatFailsOutsideAFlushIsFinalToo(during: String) throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
@@ -252,7 +252,7 @@ func aSyncThatFailsOutsideAFlushIsFinalToo(during: String) throws {
     let error = #expect(throws: LogError.self) {
         switch during {
         case "truncate": try log.truncate(to: 20)
-        case "start anew": try log.truncateFully(andStartAt: 100)
+        case "truncate fully": try log.truncateFully(andStartAt: 100)
         case "advance": try log.advanceLogStart(to: 50)
         case "recover": _ = try logs.openLog("t-0", config: smallSegments())
         case "checkpoint": try logs.checkpoint(["t-0": try #require(checkpoint)])

@@ -70,13 +70,13 @@ import Testing
     try directory.remove(".closed-logs")
     let last = try LogDirectory.open(directory.path)
     // Nor is one that can't be opened, and it is no reason to distrust the others either.
-    try directory.write([1], to: "used-0/stranger.log")
+    try directory.write([1], to: "used-0/unexpected.log")
     #expect(throws: LogError.self) { try last.openLog("used-0") }
     let (left, report) = try last.openLog("left-0")
     #expect(report.outcome == .recovered(truncatedBytes: 0))
     try last.closeLog(left)
     #expect(try last.close(clean: true))
-    try directory.remove("used-0/stranger.log")
+    try directory.remove("used-0/unexpected.log")
     let again = try LogDirectory.open(directory.path)
     #expect(try again.openLog("used-0").1.outcome != .trusted)
     #expect(try again.openLog("left-0").1.outcome == .trusted)

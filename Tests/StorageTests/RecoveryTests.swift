@@ -260,7 +260,7 @@ func knownCorruptionAboveTheCheckpointIsNotTruncated(isGap: Bool) throws {
                 directory,
                 checkpoint: LogCheckpoint(recoveryPoint: 170, highWatermark: 170),
                 clean: isClean)
-            #expect(!report.isCorrupt, "damage \(number)")
+            #expect(!report.isCorrupt, "corruption \(number)")
             #expect(try log.texts(maxBytes: 300) == expected)
             let found = try log.offset(forTimestamp: 123, below: .max)
             #expect(found?.0 == 39 && found?.1 == 130)

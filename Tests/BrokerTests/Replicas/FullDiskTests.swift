@@ -68,7 +68,7 @@ import Testing
             #expect(try await cluster.consume("t", at: 1) == ["a"])
             disk.fail(nil)
             disk.setSpace(FileSystemSpace(free: 1 << 29, total: 1 << 30), at: path)
-            try await cluster.eventually("it takes records again") {
+            try await cluster.eventually("it accepts writes again") {
                 (try? await cluster.produce(["b"], to: "t", at: 1)) != nil
             }
             #expect(try await cluster.consume("t", at: 1) == ["a", "b"])
@@ -90,7 +90,7 @@ import Testing
         #expect(reported(leader: 1, isr: [1], isLast: true) == nil)
         #expect(reported(leader: 2, isr: [1, 2]) == .full)
         #expect(reported(leader: 2, isr: [2], offline: [1]) == nil)
-        #expect(reported(leader: 2, isr: [2]) == nil, "nobody waits for it")
+        #expect(reported(leader: 2, isr: [2]) == nil, "no leader waits for it")
         #expect(
             reported(leader: nil, isr: [], offline: [1], isLast: true) == .online, "it can be read")
         #expect(reported(leader: 2, isr: [2], offline: [1], isFull: false) == .online)

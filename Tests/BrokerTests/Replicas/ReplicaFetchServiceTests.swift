@@ -219,7 +219,9 @@ import Testing
             try await cluster.eventually("it waits") { try await isWaiting(cluster) }
             // The controller has removed the follower, so its reported position no longer counts.
             cluster.commit([.partitionChange(PartitionChange(id: follower.id, isr: [1]))])
-            try await cluster.eventually("it is asked") { stream.responses.map(\.fetchID) == [1] }
+            try await cluster.eventually("a fetch is requested") {
+                stream.responses.map(\.fetchID) == [1]
+            }
             stream.send(follower.update(1, highWatermark: 1, fetchID: 2))
             try await cluster.eventually("it is in sync again") {
                 try cluster.partition(follower.id).isr == [1, 2]
@@ -235,7 +237,7 @@ import Testing
             let new = follower.follow(follower.update(1, highWatermark: 1, fetchID: 1))
             try await cluster.eventually("the old one ends") { old.hasEnded }
             _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
-            try await cluster.eventually("the new one is answered") { new.records == [1] }
+            try await cluster.eventually("the new stream gets a response") { new.records == [1] }
             #expect(old.records.isEmpty)
             new.stream.cancel()
         }
@@ -332,12 +334,12 @@ import Testing
                 })
             let stream = follower.follow(
                 follower.update(0, of: id, fetchID: 1), follower.update(0, fetchID: 2))
-            try await cluster.eventually("both are answered") { stream.records.count == 2 }
+            try await cluster.eventually("both get a response") { stream.records.count == 2 }
             _ = try await cluster.produce(
                 [value], to: "bulk", partition: id.partition, at: 1, acks: .leader)
             _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
             stream.send(follower.update(1, of: id, fetchID: 3), follower.update(1, fetchID: 4))
-            try await cluster.eventually("both are answered") { stream.records.count == 4 }
+            try await cluster.eventually("both get a response") { stream.records.count == 4 }
             #expect(stream.records.suffix(2) == [4, 3])
             stream.stream.cancel()
         }

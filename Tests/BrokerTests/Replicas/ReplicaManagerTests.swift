@@ -409,7 +409,7 @@ struct ReplicaManagerTests {
             try await cluster.eventually("the good one leads") {
                 try await cluster.consume("good", at: 1) == ["x"]
             }
-            try await cluster.eventually("the bad one says why it does not") {
+            try await cluster.eventually("the corrupt replica reports why it is offline") {
                 do {
                     _ = try await cluster.consume("bad", at: 1)
                     return false

@@ -169,7 +169,9 @@ struct ReplicaRetentionTests {
                 #expect(try await start(cluster, at: 1) == 0)
             }
             set("cleanup.policy", "compact,delete", in: cluster)
-            try await cluster.eventually("it goes") { try await start(cluster, at: 1) == 1 }
+            try await cluster.eventually("the record is deleted") {
+                try await start(cluster, at: 1) == 1
+            }
         }
     }
 

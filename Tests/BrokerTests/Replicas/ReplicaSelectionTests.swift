@@ -48,7 +48,8 @@ import Testing
         #expect((150..<250).contains(shares(after, "b")[2] ?? 0))
         for reader in 0..<1000 as Range<UInt64>
         where before.choice(for: "b", reader: reader) == 3 {
-            #expect(after.choice(for: "b", reader: reader) == 3, "nobody moves to the busier one")
+            #expect(
+                after.choice(for: "b", reader: reader) == 3, "no reader moves to the busier one")
         }
     }
 

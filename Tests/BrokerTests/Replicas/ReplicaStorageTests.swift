@@ -87,7 +87,7 @@ struct ReplicaStorageTests {
     private func expectOffline(
         _ topic: String, because reason: String, in cluster: ReplicaCluster
     ) async throws {
-        try await cluster.eventually("\(topic) says why it is offline") {
+        try await cluster.eventually("\(topic) reports why it is offline") {
             do {
                 _ = try await cluster.consume(topic, at: 1)
                 return false

@@ -130,7 +130,7 @@ import Testing
             try await cluster.start(3)
             cluster.elect(3, isr: [3], of: id)
             for broker in [1, 2] as [NodeID] {
-                try await cluster.eventually("\(broker) says so") {
+                try await cluster.eventually("\(broker) reports it") {
                     let notes = try cluster.manager(broker).environment.lostRecords.notes
                     return notes.count == 1 && notes[0].contains("t-0")
                         && notes[0].contains("from offset 1 to 2")

@@ -100,7 +100,7 @@ import Testing
         }
     }
 
-    @Test("S15: a sole replica that is unreadable at the start comes online by itself")
+    @Test("S15: a sole replica that is unreadable at startup comes online automatically")
     func failedReadsAtTheStart() async throws {
         try await withRecords(replicas: [1]) { cluster, id in
             await cluster.stop(1)

@@ -186,7 +186,7 @@ private struct ProducerRun {
         try check()
     }
 
-    /// T1, T2: each batch is in the log once, and in order; T4, T10: what is known of producers follows
+    /// T1, T2: each batch is in the log once, and in order; T4, T10: the producer state follows
     /// from the log, and nothing undecided counts as stable.
     func check() throws {
         let entries = try entries()
