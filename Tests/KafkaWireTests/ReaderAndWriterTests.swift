@@ -113,7 +113,7 @@ import Testing
     }
 
     @Test func anAnnouncedLengthTakesNoMemory() {
-        // A list of 2^31 - 1 topics, and one of 2^32 - 2, of which there is nothing.
+        // Lists that announce 2^31 - 1 and 2^32 - 2 topics but contain none.
         for (version, bytes) in [(5, "7fffffff"), (12, "00ffffffff0f")] as [(Int16, String)] {
             #expect(throws: KafkaWireError.truncated) {
                 try Kafka.Metadata.request(from: ByteBuffer(hex: bytes), version: version)

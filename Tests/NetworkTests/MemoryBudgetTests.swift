@@ -43,7 +43,7 @@ import Testing
     }
 
     private func queue(_ megabytes: Int, _ name: String, _ account: MemoryAccount) -> Bool {
-        account.admit(megabytes << 20) { [world] in world.record("room \(name)") }
+        account.admit(megabytes << 20) { [world] in world.record("admit \(name)") }
     }
 
     @Test func largeRequestsWaitInOrderAndSmallOnesPass() {
@@ -52,10 +52,10 @@ import Testing
         #expect(!queue(6, "b", b) && !queue(3, "c", c) && !queue(6, "b", b))
         #expect(small.admit(10_000) {})
         a.release(7 << 20)
-        #expect(events == ["room b"])
+        #expect(events == ["admit b"])
         #expect(queue(6, "b", b))
         b.close()
-        #expect(events == ["room b", "room c"] && queue(3, "c", c))
+        #expect(events == ["admit b", "admit c"] && queue(3, "c", c))
         #expect(memory.usage(of: .requests).bytes == (3 << 20) + 10_000)
     }
 
@@ -132,7 +132,7 @@ import Testing
         let (a, b, kafka) = (open("a"), open("b"), open("kafka"))
         #expect(a.admit(7 << 20) && !queue(4, "kafka", kafka) && !b.admit(4 << 20))
         a.release(7 << 20)
-        #expect(events == ["room kafka"] && b.admit(4 << 20))
+        #expect(events == ["admit kafka"] && b.admit(4 << 20))
     }
 
     @Test func aTrickleIsNoProgressWithALargeRequest() {
@@ -165,7 +165,7 @@ import Testing
         let consumers = (0..<10).map { open("\($0)") }
         for consumer in consumers {
             let taken = memory.take(Self.megabyte, for: try #require(consumer.id)) { [world] _ in
-                world.record("room")
+                world.record("admit")
             }
             if case .share(let share) = taken { granted.append(share) }
         }
@@ -175,7 +175,7 @@ import Testing
         for account in [large] + consumers[1..<6] { account.sent(64 << 10) }
         pass(.seconds(2))
         memory.update { $0.evictForReaders() }
-        #expect(events.filter { $0 != "room" } == ["evict 0"])
+        #expect(events.filter { $0 != "admit" } == ["evict 0"])
         withExtendedLifetime((response, granted)) {}
     }
 

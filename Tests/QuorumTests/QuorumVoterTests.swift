@@ -170,7 +170,7 @@ import Testing
             // Without the third voter only one of three is left, so that nothing can be committed.
             await third.stop()
             _ = try? await leader.propose(["perhaps"])
-            try await eventually("nobody leads") {
+            try await eventually("there is no leader") {
                 leader.witness.account.leading == nil ? true : nil
             }
             #expect(fresh.witness.account.epochsLed == [])
@@ -314,7 +314,7 @@ import Testing
             let leader = try await cluster.leader(of: members)
             _ = try await leader.propose(["after"])
             try await has(["before", "after"], members)
-            try await eventually("the voter set says where they are") {
+            try await eventually("the voter set has their new addresses") {
                 let ports = try await leader.node.onLoop { $0.voters.map(\.port) }
                 return ports == places.map(\.port) ? true : nil
             }

@@ -63,7 +63,7 @@ import Testing
     }
 
     @Test func malformedFramesAreRefusedWithAReason() async throws {
-        let bodies: [(body: [UInt8], status: String, says: String)] = [
+        let bodies: [(body: [UInt8], status: String, excerpt: String)] = [
             ([], "3", "no gRPC message"),
             ([0, 0, 0], "3", "middle"),
             ([0, 0, 0, 0, 9, 1, 2], "3", "middle"),
@@ -73,11 +73,11 @@ import Testing
             ([0, 0, 0, 0, 1, 1, 9], "3", "one request message"),
             ([0, 0xff, 0xff, 0xff, 0xff, 1], "8", "larger"),
         ]
-        for (body, status, says) in bodies {
+        for (body, status, excerpt) in bodies {
             let response = try await sendRaw(["content-type": "application/grpc+proto"], body: body)
             #expect(response.status == "200")
             #expect(response.grpcStatus == status, "\(body)")
-            #expect(response.grpcMessage?.contains(says) == true, "\(body)")
+            #expect(response.grpcMessage?.contains(excerpt) == true, "\(body)")
         }
     }
 
@@ -88,7 +88,7 @@ import Testing
         let cases:
             [(
                 fields: KeyValuePairs<String, String>, path: String, method: String,
-                status: String, says: String
+                status: String, excerpt: String
             )] = [
                 (["content-type": json], "/test/Echo", "GET", "405", "POST"),
                 (["content-type": json], "/test/Nothing", "POST", "404", "/test/Nothing"),
@@ -105,10 +105,10 @@ import Testing
                     "400", "timeout"
                 ),
             ]
-        for (fields, path, method, status, says) in cases {
+        for (fields, path, method, status, excerpt) in cases {
             let response = try await sendRaw(fields, path: path, method: method, router: router)
             #expect(response.status == status)
-            #expect(response.text.contains(says), "\(response.text)")
+            #expect(response.text.contains(excerpt), "\(response.text)")
             #expect(response.headers["content-type"] == json)
         }
         let compressed = try await sendRaw(

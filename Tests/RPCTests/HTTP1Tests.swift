@@ -85,7 +85,7 @@ struct HTTP1Tests {
     @Test func invalidRequestsAreRejectedWithAReason() async throws {
         var limits = RPCLimits()
         limits.maxMessageBytes = 1_000
-        let cases: [(request: String, status: String, says: String)] = [
+        let cases: [(request: String, status: String, excerpt: String)] = [
             ("GET /nothing HTTP/1.1\r\nHost: x\r\n\(last)\r\n", "404", "no page"),
             ("GET /test/Echo HTTP/1.1\r\nHost: x\r\n\(last)\r\n", "405", "POST"),
             ("POST /page HTTP/1.1\r\nHost: x\r\n\(last)\r\n", "405", "GET"),
@@ -104,10 +104,10 @@ struct HTTP1Tests {
                 "HTTP/2"
             ),
         ]
-        for (request, status, says) in cases {
+        for (request, status, excerpt) in cases {
             let response = try await send(request, limits: limits)
             #expect(response.hasPrefix("HTTP/1.1 \(status) "), "\(response)")
-            #expect(response.contains(says), "\(response)")
+            #expect(response.contains(excerpt), "\(response)")
         }
     }
 

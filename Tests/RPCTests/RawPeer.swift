@@ -3,7 +3,7 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-/// A TCP client that sends bytes as they are and collects what comes back until the end.
+/// A TCP client that sends raw bytes and collects the response until the connection closes.
 final class RawPeer: ChannelInboundHandler, Sendable {
     typealias InboundIn = ByteBuffer
 

@@ -23,12 +23,12 @@
         /// Reports whether the faults are heavy enough to expose the consequences of a broken rule.
         ///
         /// Consequences are lost or differing records or a stale read, not only a forbidden step. It only prints, and
-        /// runs only with `HARM=1`.
+        /// runs only with `CONSEQUENCES=1`.
         @Test(
-            .enabled(if: ProcessInfo.processInfo.environment["HARM"] != nil),
+            .enabled(if: ProcessInfo.processInfo.environment["CONSEQUENCES"] != nil),
             arguments: BrokenRule.allCases)
-        func brokenRuleDoesHarm(rule: BrokenRule) {
-            _ = search("harm of \(rule)") {
+        func brokenRuleHasConsequences(rule: BrokenRule) {
+            _ = search("consequences of \(rule)") {
                 let simulator = Simulator(seed: $0, brokenRule: rule)
                 simulator.checker.checksConsequencesOnly = true
                 return simulator

@@ -35,7 +35,9 @@ extension SafetyChecker {
             || node.log.endOffset > node.log.startOffset && node.log.lastEpoch != disk.lastEpoch
             || replica.knowsEpochBeforeStart && node.log.epochBeforeStart != epochBefore
         {
-            fail("R21: \(replica.id) takes its log for \(node.log), it ends at \(disk.endOffset)")
+            fail(
+                "R21: \(replica.id) has log state \(node.log), but its log ends at \(disk.endOffset)"
+            )
         }
         if node.voters.current != disk.votersInForce {
             fail("R15: \(replica.id) uses a voter set that differs from its log's")
@@ -67,7 +69,7 @@ extension SafetyChecker {
             fail("R14: \(replica.id) leads \(leader.epoch) again")
         }
         guard let voters = node.voters.current else {
-            fail("R15: \(replica.id) leads no voters")
+            fail("R15: \(replica.id) leads without a voter set")
             return
         }
         if record.voters != voters { (record.voters, record.votersSince) = (voters, now) }
@@ -79,7 +81,7 @@ extension SafetyChecker {
                 fail("R8: \(replica.id) commits before its epoch's first record")
             }
             if !voters.isVoter(replica.key), highWatermark > node.voters.currentOffset ?? 0 {
-                fail("R17: \(replica.id) leads on after its removal is committed")
+                fail("R17: \(replica.id) still leads after its removal is committed")
             }
             record.highWatermark = highWatermark
         }
@@ -108,7 +110,7 @@ extension SafetyChecker {
             return
         }
         if start < count, committed[start..<count] != disk.entries[0..<(count - start)] {
-            fail("R7: the leader of \(leader.epoch) has other records than those committed")
+            fail("R7: the leader of \(leader.epoch) conflicts with committed records")
         }
     }
 

@@ -106,7 +106,7 @@ extension SafetyChecker {
         }
         votes[key] = candidate
         if durable.epoch < epoch || (durable.epoch == epoch && durable.votedFor != candidate) {
-            fail("R2: the vote of \(voter.id) in epoch \(epoch) leaves before it is durable")
+            fail("R2: the vote of \(voter.id) in epoch \(epoch) is sent before it is durable")
         }
     }
 
@@ -114,10 +114,10 @@ extension SafetyChecker {
         _ epoch: LeaderEpoch, by replica: ReplicaKey, _ durable: ElectionState
     ) {
         if epoch > durable.epoch {
-            fail("R3: \(replica.id) shows epoch \(epoch), which is not durable")
+            fail("R3: \(replica.id) exposes epoch \(epoch), which is not durable")
         }
         if durable.epoch < epochsShown[replica] ?? 0 {
-            fail("R3: the epoch of \(replica.id) falls")
+            fail("R3: the epoch of \(replica.id) decreases")
         }
         epochsShown[replica] = max(epochsShown[replica] ?? 0, durable.epoch)
     }
@@ -157,7 +157,7 @@ extension SafetyChecker {
         proposedVoters.append((Int(offset.rawValue), voters))
         guard let previousOffset = context.previousOffset else {
             if voters != context.previous {
-                fail("R15: \(id) writes other voters than it began with")
+                fail("R15: \(id) writes voters that differ from its initial set")
             }
             return
         }

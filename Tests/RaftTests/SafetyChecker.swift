@@ -109,7 +109,7 @@ struct SafetyChecker {
         case .proposedVoters(let voters, let offset, let context):
             proposed(voters, at: offset, context, by: id)
         case .truncated(let wasLeading):
-            if wasLeading { fail("R4: \(id) shortens its log as leader") }
+            if wasLeading { fail("R4: \(id) truncates its log as leader") }
         case .movedStart(let snapshot):
             movedStart(of: replica, to: snapshot)
         case .loaded(let snapshot):
@@ -117,7 +117,7 @@ struct SafetyChecker {
             checkSnapshot(snapshot, of: replica)
             let run = run(of: replica)
             let end = Int(snapshot.id.endOffset.rawValue)
-            if end < applied[run] ?? 0 { fail("R10: \(id) loads what is behind its state") }
+            if end < applied[run] ?? 0 { fail("R10: \(id) loads a snapshot older than its state") }
             applied[run] = end
         case .tookSnapshot(let snapshot):
             snapshotsTaken += 1
@@ -132,7 +132,7 @@ struct SafetyChecker {
             confirmedRead(ClientCall(run: run(of: replica), token: token), answer)
         case .answeredClient(let token):
             let call = ClientCall(run: run(of: replica), token: token)
-            if openCalls.remove(call) == nil { fail("\(id) answers \(token) twice") }
+            if openCalls.remove(call) == nil { fail("\(id) responds to \(token) twice") }
         case .broke(let text):
             fail("\(id): \(text)")
         }
@@ -176,12 +176,12 @@ struct SafetyChecker {
                     committedVoters.append((offset, voters))
                 }
             } else if offset > committed.count || committed[offset] != entry {
-                fail("R7: \(replica.id) commits another record at \(offset)")
+                fail("R7: \(replica.id) commits a conflicting record at \(offset)")
                 return
             }
         }
         if states[from + entries.count] != state {
-            fail("R22: \(replica.id) has another state at \(from + entries.count)")
+            fail("R22: \(replica.id) has a divergent state at \(from + entries.count)")
         }
     }
 
@@ -197,7 +197,7 @@ struct SafetyChecker {
             fail("R20: snapshot \(snapshot.id) of \(replica.id) has the wrong epoch")
         }
         if states[end] != snapshot.state {
-            fail("R20: snapshot \(snapshot.id) of \(replica.id) holds another state")
+            fail("R20: snapshot \(snapshot.id) of \(replica.id) holds a divergent state")
         }
         if voters(after: end) != snapshot.voters {
             fail("R20: snapshot \(snapshot.id) of \(replica.id) holds other voters")
@@ -228,7 +228,7 @@ struct SafetyChecker {
         readsConfirmed += 1
         guard let needed = reads[call] else { return }
         if answer < Offset(Int64(needed)) {
-            fail("read: one on \(call.run.replica.id) sees \(answer), before it were \(needed)")
+            fail("read: \(call.run.replica.id) returns stale offset \(answer), below \(needed)")
         }
     }
 
@@ -236,7 +236,7 @@ struct SafetyChecker {
         let run = run(of: replica)
         let record = led[run, default: Leadership()]
         if record.over >= epoch || record.started ?? .none >= epoch {
-            fail("R14: \(replica.id) is told twice that it leads \(epoch)")
+            fail("R14: \(replica.id) is notified twice that it leads \(epoch)")
         }
         led[run, default: Leadership()].started = epoch
     }

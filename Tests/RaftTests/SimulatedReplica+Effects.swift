@@ -34,7 +34,7 @@ extension SimulatedReplica {
         case .readRefused(let token), .transferred(let token, _):
             note(.answeredClient(token))
         case .votersChanged(let voters):
-            if voters != node?.voters.current { note(.broke("R15: told of other voters")) }
+            if voters != node?.voters.current { note(.broke("R15: notified of wrong voters")) }
         case .recovered:
             checkpointAcknowledged()
         case .leaderChanged, .halt:
@@ -110,7 +110,7 @@ extension SimulatedReplica {
             return
         }
         guard offset >= logStart else {
-            note(.broke("R21: is to answer from \(offset), which is below the log's start"))
+            note(.broke("R21: serves a fetch at \(offset), below the log start offset"))
             return
         }
         while offset < Int(answer.below.rawValue), let entry = disk.entry(at: offset) {
@@ -167,7 +167,7 @@ extension SimulatedReplica {
         of id: SnapshotID, at position: Int64, isLast: Bool, _ payload: Packet.Payload
     ) {
         guard case .piece(let snapshot, let count) = payload, snapshot.id == id else {
-            note(.broke("R21: appends a piece of \(id) that it did not get"))
+            note(.broke("R21: appends a chunk of \(id) that it did not receive"))
             return
         }
         var current =
@@ -177,7 +177,7 @@ extension SimulatedReplica {
             current.isTorn = true
         } else if current.snapshot.file != snapshot.file {
             // The chunks are from two replicas' copies of one snapshot, which no checksum would detect.
-            note(.broke("R21: mixes the pieces of two files of \(id)"))
+            note(.broke("R21: mixes the chunks of two files of \(id)"))
         }
         current.end = position + count
         download = current

@@ -100,7 +100,7 @@ final class SimulatedReplica {
         // Like the real driver: what was found is made durable before it is relied on.
         disk.markDurable(to: disk.endOffset)
         guard let log = disk.logState else {
-            events.append(.broke("a log that can't be"))
+            events.append(.broke("invalid log state"))
             return
         }
         logStart = disk.startOffset
@@ -349,7 +349,7 @@ final class SimulatedReplica {
 
     func load(_ id: SnapshotID) {
         guard let snapshot = disk.snapshot(id) else {
-            note(.broke("R21: is to load a snapshot it does not have, \(id)"))
+            note(.broke("R21: must load the missing snapshot \(id)"))
             return
         }
         state = snapshot.state

@@ -69,7 +69,7 @@ extension Simulator {
 
     private func addCut(_ links: Set<Link>) {
         lastCut += 1
-        note("cut \(lastCut) \(links.count)")
+        note("partition \(lastCut) \(links.count)")
         cuts[lastCut] = links
         schedule(
             .endCut(lastCut),

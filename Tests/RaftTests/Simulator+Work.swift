@@ -21,7 +21,7 @@ extension Simulator {
 
     // MARK: - Voter changes
 
-    /// Asks a replica that believes that it leads for another voter set, at any moment.
+    /// Requests a voter change, at an arbitrary moment, from a replica that considers itself the leader.
     func changeVoters() {
         guard let leader = leading.randomElement(using: &generator),
             let voters = leader.node?.voters.current
@@ -140,7 +140,7 @@ extension Simulator {
 
     /// Requests the voter's new address unless it is in effect; returns a problem, if any.
     private func update(_ voter: Voter) -> String? {
-        guard let leader = leading.first else { return "nobody leads" }
+        guard let leader = leading.first else { return "there is no leader" }
         if leader.disk.votersInForce?[voter.id] == voter { return nil }
         let refusal = leader.change(.update(voter), now: now)
         carryOut(leader.id)

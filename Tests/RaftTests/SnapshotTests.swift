@@ -89,7 +89,7 @@ struct SnapshotTests {
                 fetchSnapshot(unknown, by: 3, token: 91)
             ).responses.first
         else {
-            Issue.record("no answer")
+            Issue.record("no response")
             return
         }
         #expect(response.outcome == .notFound)

@@ -35,11 +35,11 @@ struct CorruptionRepairTests {
             { $0.assignment.offlineReplicas = [] },
         ]
         for reason in reasons {
-            let verdict = repair { repair in
+            let decision = repair { repair in
                 repair.removesNothing = removesNothing
                 reason(&repair)
             }
-            #expect(verdict == .keep)
+            #expect(decision == .keep)
         }
     }
 

@@ -168,7 +168,7 @@ struct InSyncReplicasTests {
         #expect(leader.fetch(by: 3, at: 5).effects == [leader.proposal([1, 2, 3], attempt: 2)])
     }
 
-    @Test("B3: a late fetch of an older incarnation counts for nothing")
+    @Test("B3: a late fetch of an older incarnation is ignored")
     func aStaleIncarnationsFetchIsRefused() {
         let leader = LeaderHarness(isr: [1, 2])
         #expect(leader.broker(3, epoch: 301) == [])

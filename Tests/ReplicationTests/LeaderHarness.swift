@@ -84,9 +84,9 @@ final class LeaderHarness {
             lastFetchedEpoch: lastFetched ?? ownEpoch, durableEnd: durable ?? position,
             highWatermark: 0)
         let before = leader
-        let (verdict, effects) = leader.fetched(
+        let (decision, effects) = leader.fetched(
             fetch, epochEnd: { epochEnd($0, of: before) }, now: now)
-        return (verdict, check(effects))
+        return (decision, check(effects))
     }
 
     func metadata(

@@ -109,7 +109,7 @@ final class SimulatedTransactions {
         if partitions[0].committed != partitions[1].committed {
             return "T7: half a transaction is committed"
         }
-        if committed.count < partitions[0].committed.count { return "T1: a record is there twice" }
+        if committed.count < partitions[0].committed.count { return "T1: a record is duplicated" }
         if !acknowledged.isSubset(of: committed) { return "T6: a commit is lost" }
         if !committed.isSubset(of: askedToCommit) {
             return "T8: an uncommitted transaction is visible"
@@ -242,7 +242,7 @@ final class SimulatedTransactions {
         }
     }
 
-    /// - Parameter answer: receives whether the record was appended; not called if the producer must retry.
+    /// - Parameter reply: receives whether the record was appended; not called if the producer must retry.
     private func write(
         _ serial: Int, _ sequence: Int32, by producer: ProducerEpoch, to partition: Partition,
         _ answer: @escaping (Bool) -> Void

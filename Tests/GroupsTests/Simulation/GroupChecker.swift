@@ -57,7 +57,7 @@ struct GroupChecker {
         if start ?? 0 > known.done {
             fail(
                 "G9: \(member) begins \(key.partition) at \(start ?? 0), and no member has processed "
-                    + "what is after \(known.done)")
+                    + "the records after \(known.done)")
         }
         if !known.attempts.contains(where: { $0.offset == start }) {
             let possible = known.attempts.map { $0.offset.map { "\($0)" } ?? "-" }

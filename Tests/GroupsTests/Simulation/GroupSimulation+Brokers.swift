@@ -5,9 +5,9 @@ import Groups
 /// Coordinator failover, and the broker's shell around its coordinator.
 extension GroupSimulation {
     private static let notCoordinator = Failure(
-        .notCoordinator, "this broker does not coordinate the group; ask which one does")
+        .notCoordinator, "this broker is not the group's coordinator")
     private static let isLoading = Failure(
-        .coordinatorLoadInProgress, "the coordinator reads its log; try again soon")
+        .coordinatorLoadInProgress, "the coordinator is loading; retry soon")
 
     private func coordination(of broker: Int) -> Coordination? {
         guard case .coordinating(let coordination) = brokers[broker].role else { return nil }

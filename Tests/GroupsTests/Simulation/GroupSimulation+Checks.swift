@@ -27,7 +27,7 @@ extension GroupSimulation {
             if other.reads(partition), let since = other.holdings[partition]?.since, since < sentAt
             {
                 checker.fail(
-                    "G4: \(client.member) commits for \(partition), which \(other.member) has")
+                    "G4: \(client.member) commits for \(partition), which \(other.member) owns")
             }
         }
     }
@@ -38,7 +38,7 @@ extension GroupSimulation {
             if let owned = client.holdings.first(where: {
                 client.reads($0.key) && $0.value.since < sentAt
             }) {
-                checker.fail("G4: a commit from outside, and \(client.member) has \(owned.key)")
+                checker.fail("G4: a non-member commits while \(client.member) owns \(owned.key)")
             }
         }
     }
@@ -58,7 +58,7 @@ extension GroupSimulation {
         for group in Set(clients.map(\.group)).sorted() {
             let members = clients.filter { $0.group == group }
             if let waiting = members.first(where: { !isSettled($0, among: members) }) {
-                return "client \(waiting.number) is no member"
+                return "client \(waiting.number) is not a member"
             }
             let state = coordination.groups.describe(group)?.summary.state
             guard state == .stable else { return "\(group) is \(state.map { "\($0)" } ?? "gone")" }

@@ -14,7 +14,7 @@ extension GroupSimulation {
         case 2...4: block(Route(client: client.number, broker: broker))
         case 5, 6:
             client.pausedUntil = now + .milliseconds(random(50...9_000))
-            note("client \(client.number) stands still until \(client.pausedUntil)")
+            note("client \(client.number) is paused until \(client.pausedUntil)")
         case 7, 8: kill(client, losingPower: chance(0.3))
         case 9, 10:
             if client.isRunning, client.leavesBy == nil {
@@ -25,14 +25,14 @@ extension GroupSimulation {
         case 14: pause(broker)
         default:
             brokers[broker].wallClockLead = Int64(random(-3_600_000...3_600_000))
-            note("broker \(broker) has another time of day")
+            note("broker \(broker) has a clock jump")
         }
     }
 
     private func block(_ route: Route) {
         let end = now + .milliseconds(random(50...8_000))
         let direction = random(0...2)
-        note("client \(route.client) and broker \(route.broker) are cut until \(end)")
+        note("client \(route.client) and broker \(route.broker) are partitioned until \(end)")
         if direction != 1 { blockedToBroker[route] = end }
         if direction != 2 { blockedToClient[route] = end }
     }
@@ -72,7 +72,7 @@ extension GroupSimulation {
     private func pause(_ broker: Int) {
         let time = Duration.milliseconds(random(50...5_000))
         brokers[broker].pausedUntil = now + time
-        note("broker \(broker) stands still until \(brokers[broker].pausedUntil)")
+        note("broker \(broker) is paused until \(brokers[broker].pausedUntil)")
         if broker == leader, time > Self.brokerSession {
             schedule(.elect, after: Self.brokerSession)
         }

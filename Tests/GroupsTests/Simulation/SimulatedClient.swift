@@ -75,7 +75,7 @@ final class SimulatedClient {
     var topicsVersion = 0
     /// The version for which this member, as the leader, computed the assignment.
     var sharedVersion: Int?
-    /// What it joined with, and the response to that join.
+    /// The topics that it joined with, and the assignment that it received.
     var joinedNames: [String] = []
     var told: [ConsumerProtocol.Partitions] = []
     var lastPing = MonotonicTime.zero

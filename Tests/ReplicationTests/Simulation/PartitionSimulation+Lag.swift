@@ -28,20 +28,20 @@ struct LagWatch {
     mutating func check(
         at isr: [NodeID], leaderEnd: Offset, maxLag: Duration, tolerance: Duration,
         now: MonotonicTime,
-        follower: (NodeID) -> (durableEnd: Offset, toldEnd: Offset, isThere: Bool)
+        follower: (NodeID) -> (durableEnd: Offset, reportedEnd: Offset, isThere: Bool)
     ) -> NodeID? {
         members = members.filter { isr.contains($0.key) }
         ends.append((now, leaderEnd))
         var overdue: NodeID?
         for id in isr {
             var member = members[id] ?? Member(caughtUpAt: now)
-            let (end, toldEnd, isThere) = follower(id)
+            let (end, reportedEnd, isThere) = follower(id)
             if isThere, let last = ends.last(where: { $0.end <= end }) {
                 member.caughtUpAt = max(member.caughtUpAt, last.time)
             }
-            // Who has everything may be silent for as long as nothing is new. That holds too if it has lost
-            // its disk since it said so: no leader can know that, and it is the controller that takes it out.
-            member.behindSince = max(end, toldEnd) < leaderEnd ? member.behindSince ?? now : nil
+            // A caught-up follower may stay silent until new records arrive. That holds even if it has since lost its
+            // disk: the leader cannot know that, and the controller removes it from the ISR.
+            member.behindSince = max(end, reportedEnd) < leaderEnd ? member.behindSince ?? now : nil
             members[id] = member
             let limit = member.caughtUpAt + maxLag
             if let since = member.behindSince, now - since > tolerance, now > limit + tolerance,

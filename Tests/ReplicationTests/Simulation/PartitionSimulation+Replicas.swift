@@ -97,7 +97,7 @@ extension PartitionSimulation {
         let common = min(count, committed.count)
         guard replica.log.entries[..<common].elementsEqual(committed[..<common]) else {
             // P17: a replaced leader commits nothing its successor lacks.
-            report("\(id) committed other records up to \(end)")
+            report("\(id) committed conflicting records up to \(end)")
             return
         }
         if count > committed.count { committed = Array(replica.log.entries[..<count]) }
@@ -204,7 +204,7 @@ extension PartitionSimulation {
         guard let leader = replicas[follower.leader], case .leader(let core) = leader.role,
             core.leaderEpoch == follower.leaderEpoch, !leader.log.holds(log.entries)
         else { return }
-        report("a follower of \(follower.leader) has another log than its leader")
+        report("a follower of \(follower.leader) diverges from its leader's log")
     }
 
     // MARK: Disks

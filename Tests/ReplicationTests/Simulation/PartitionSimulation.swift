@@ -314,7 +314,7 @@ final class PartitionSimulation {
         let logs = ids.map { id in
             guard let replica = replicas[id] else { return "\(id)" }
             return
-                "\(id): up \(replica.isUp) lost \(replica.isLost) damaged"
+                "\(id): up \(replica.isUp) lost \(replica.isLost) corrupt"
                 + " \(replica.damage.map { "from \($0.offset)" } ?? "no") end \(replica.log.end) durable"
                 + " \(replica.log.durableEnd) hw \(replica.highWatermark)"
         }

@@ -11,7 +11,7 @@ struct SimulatedLog {
     private(set) var entries: [Entry] = []
     private(set) var epochs: [(epoch: LeaderEpoch, start: Offset)] = []
     private(set) var durableEnd: Offset = 0
-    /// Rises with each truncation, so that a flush that began before one counts for nothing.
+    /// Incremented by each truncation, so that a flush that started earlier is ignored.
     private(set) var truncations = 0
 
     var end: Offset { Offset(Int64(entries.count)) }

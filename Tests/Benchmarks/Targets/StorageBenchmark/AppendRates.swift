@@ -89,7 +89,7 @@ struct AppendRates {
             let job = (report["jobs"] as? [[String: Any]])?.first,
             let rate = (job["write"] as? [String: Any])?["bw_bytes"] as? Double
         else {
-            print("fio could not be run, or said something else than expected")
+            print("fio could not be run, or its output was unexpected")
             return nil
         }
         return rate / 1e6

@@ -48,7 +48,7 @@ struct OpenLogs {
         }
         for log in logs { try all.closeLog(log) }
         try all.close(clean: true)
-        print("making and closing \(count) logs took \(text(now() - start, 2)) s")
+        print("creating and closing \(count) logs took \(text(now() - start, 2)) s")
         fflush(nil)
     }
 

@@ -44,12 +44,13 @@ struct Serve {
         try fill(log)
         let path = "\(directory)/log/00000000000000000000.log"
         let file = check(open(path, O_RDONLY), "open \(path)")
-        let size = Int(check(lseek(file, 0, SEEK_END), "look at \(path)"))
+        let size = Int(check(lseek(file, 0, SEEK_END), "seek in \(path)"))
         print(
-            "Medians of \(rounds) rounds, one way after the other in each; \(size >> 20) MB in"
+            "Medians of \(rounds) rounds, each running every strategy; \(size >> 20) MB in"
                 + " batches of \(batchBytes) bytes, all in the page cache.")
         printHeader(
-            ["way"] + Self.sizes.map { "frames of \(sizeText($0)): MB/s, CPU s/GB, receiver's" })
+            ["strategy"]
+                + Self.sizes.map { "frames of \(sizeText($0)): MB/s, CPU s/GB, receiver's" })
         var rates: [Way: [[Double]]] = [:]
         var costs: [Way: [[Double]]] = [:]
         var receivers: [Way: [[Double]]] = [:]
@@ -273,7 +274,7 @@ private func connectedSockets() -> (Int32, Int32) {
         pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { address in
             check(bind(listener, address, length), "bind")
             check(listen(listener, 1), "listen")
-            check(getsockname(listener, address, &length), "look at a socket")
+            check(getsockname(listener, address, &length), "get a socket's address")
             let client = check(socket(AF_INET, stream, 0), "open a socket")
             check(connect(client, address, length), "connect")
             let server = check(accept(listener, nil, nil), "accept")

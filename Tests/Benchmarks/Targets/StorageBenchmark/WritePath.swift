@@ -40,7 +40,7 @@ struct WritePath {
     }
 
     func run() {
-        print("Medians of \(rounds) rounds, one way after the other in each.")
+        print("Medians of \(rounds) rounds, each running every strategy.")
         for partitions in [1, 100] where only == 0 || only == partitions {
             for isSynced in [false, true] {
                 print(

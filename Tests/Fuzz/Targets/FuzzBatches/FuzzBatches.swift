@@ -39,7 +39,7 @@ private func check(_ batches: ByteBuffer) {
     var rules = BatchValidator(maxBatchBytes: limit, maxDecompressedBytes: limit)
     guard let kept = try? rules.apply(to: batches) else { return }
     // Only a wrong maximum timestamp is corrected.
-    invariant(kept.batches.readableBytes == batches.readableBytes, "a batch has another size")
+    invariant(kept.batches.readableBytes == batches.readableBytes, "a batch changed its size")
     invariant((try? records(kept.batches, checksCRC: true)) == read, "records were changed")
     guard let read else { invariant(false, "a valid batch can't be read"); return }
     let count = kept.headers.reduce(0) { $0 + Int($1.recordCount) }

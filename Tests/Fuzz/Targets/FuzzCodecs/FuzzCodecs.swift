@@ -21,8 +21,8 @@ public func fuzz(_ data: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let first = input.first, let codec = Compression(rawValue: first % 5) else { return 0 }
     let bytes = UnsafeRawBufferPointer(rebasing: input[1...])
     if let output = try? codec.decompress(bytes, limit: limit) {
-        invariant(output.readableBytes <= limit, "\(output.readableBytes) bytes came out")
-        invariant(output.capacity <= 4 * limit, "\(output.capacity) bytes were taken")
+        invariant(output.readableBytes <= limit, "\(output.readableBytes) bytes were decompressed")
+        invariant(output.capacity <= 4 * limit, "\(output.capacity) bytes were allocated")
     }
     var compressed = ByteBuffer()
     codec.compress(bytes, into: &compressed)

@@ -38,7 +38,7 @@ public func fuzz(_ data: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
 private func check(_ bytes: [UInt8], _ again: ([UInt8]) -> [UInt8]?) {
     guard let once = again(bytes) else { return }
     let twice = again(once)
-    invariant(twice == once, "it changes as it is read and written again")
+    invariant(twice == once, "the file does not round-trip")
 }
 
 private func checkText(_ bytes: [UInt8], _ again: ([UInt8]) -> [UInt8]?) {
@@ -76,7 +76,7 @@ private func checkIndex(_ bytes: [UInt8]) {
         let (newOffsets, newTimes) = index.encoded(segmentSize: size)
         let again = SegmentIndex(
             offsets: newOffsets, times: newTimes, baseOffset: base, segmentSize: size)
-        invariant(again?.offsets == index.offsets, "the index changes as it is written again")
+        invariant(again?.offsets == index.offsets, "the index does not round-trip")
     }
     look(parts[0], parts[1])
     // Again as entries with a valid footer.

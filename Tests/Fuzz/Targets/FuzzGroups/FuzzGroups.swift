@@ -49,8 +49,8 @@ private func checkRecord(_ bytes: [UInt8]) {
     guard let record = try? GroupRecord(encoded) else { return }
     guard let once = try? GroupRecord(record.encoded()),
         let twice = try? GroupRecord(once.encoded())
-    else { return invariant(false, "what was read can't be written and read again: \(record)") }
-    invariant(once == twice, "it changes as it is read and written again: \(once), \(twice)")
+    else { return invariant(false, "a decoded record does not round-trip: \(record)") }
+    invariant(once == twice, "the record changes in a round trip: \(once), \(twice)")
 
     var groups = GroupCoordinator(settings: GroupSettings(), topics: Topics(), seed: 1)
     groups.replay(record)
@@ -65,7 +65,8 @@ private func checkPattern(_ bytes: [UInt8]) {
     let name = String(decoding: rest.prefix(Int(length)), as: UTF8.self)
     let text = String(decoding: rest.dropFirst(Int(length)), as: UTF8.self)
     if let pattern = try? TopicPattern(text) {
-        invariant(pattern.cost <= PatternParser.maxInstructions, "it costs \(pattern.cost)")
+        invariant(
+            pattern.cost <= PatternParser.maxInstructions, "the pattern costs \(pattern.cost)")
         _ = pattern.matches(name)
     }
     guard !name.utf8.contains(UInt8(ascii: "\\")) else { return }
@@ -85,7 +86,7 @@ private func checkSubscription(_ bytes: [UInt8]) {
 private func checkAssignment(_ bytes: [UInt8]) {
     guard let assignment = try? ConsumerProtocol.assignment(bytes) else { return }
     let encoded = ConsumerProtocol.encoded(assignment: assignment)
-    invariant(encoded.count <= max(10, bytes.count + 6), "it grows as it is written again")
+    invariant(encoded.count <= max(10, bytes.count + 6), "re-encoding grows the assignment")
     let again = try? ConsumerProtocol.assignment(encoded)
-    invariant(again == assignment, "it changes as it is written again")
+    invariant(again == assignment, "the assignment does not round-trip")
 }

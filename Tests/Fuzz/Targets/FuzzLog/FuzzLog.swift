@@ -84,7 +84,7 @@ private func check(_ bytes: [UInt8], _ options: [UInt8]) throws {
         try log.truncate(to: log.logStartOffset)
     } else if report.outcome != .trusted, known == 0 {
         let flaw = try log.verify()
-        invariant(flaw == nil, "what was checked is not sound: \(report)")
+        invariant(flaw == nil, "the recovered log is corrupt: \(report)")
     }
     let cut = Offset(Int64(options[3]))
     if report.outcome != .trusted, cut >= log.logStartOffset {
@@ -101,11 +101,11 @@ private func check(_ bytes: [UInt8], _ options: [UInt8]) throws {
     guard report.outcome != .trusted else { return }
     try log.close(clean: false)
     guard let (again, second) = open(isClean: false, known: 0, start: start) else {
-        return invariant(false, "it can't be opened again")
+        return invariant(false, "the log can't be reopened")
     }
     invariant(
         !second.isCorrupt && again.logStartOffset == start && again.logEndOffset == end,
-        "it ends at \(again.logEndOffset) instead of \(end): \(second)")
+        "the log ends at \(again.logEndOffset) instead of \(end): \(second)")
 }
 
 /// Reads the whole log; corruption may be reported or skipped, but the reader must terminate.

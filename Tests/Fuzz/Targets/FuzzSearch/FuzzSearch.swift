@@ -49,6 +49,6 @@ private func finds(_ filter: RecordFilter, in batch: ByteBuffer) -> Bool {
     let mayMatch = batch.withUnsafeReadableBytes { bytes in
         (try? RecordBatchHeader(ofWholeBatch: bytes, at: 0)).map { filter.mayMatch($0, bytes) }
     }
-    invariant(mayMatch == true || search.hits.isEmpty, "a batch with a hit would be passed over")
+    invariant(mayMatch == true || search.hits.isEmpty, "a batch with a hit would be skipped")
     return !search.hits.isEmpty
 }
