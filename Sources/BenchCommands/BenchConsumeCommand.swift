@@ -24,9 +24,10 @@ struct BenchConsumeCommand: Benchmark {
         commandName: "consume",
         abstract: "Measure consumer throughput by reading a topic from the beginning.",
         discussion: """
-            To compare replica selection policies, set --rack to a follower's rack and vary --read-from: leader \
-            always fetches from the leader, preferred follows the brokers' replica.selector setting, and adaptive \
-            also moves away from a slow replica. Use --slow-broker to simulate a slow broker.
+            To compare replica selection policies, set --rack to a follower's rack and vary --read-from. 'leader' \
+            always fetches from the leader. 'preferred' fetches from the preferred read replica (KIP-392), which \
+            depends on the brokers' replica.selector. 'adaptive' does the same, but switches to another replica if \
+            that one is slow. Use --slow-broker to simulate a slow broker.
             """)
 
     @Option(help: "The topic to read, for example one kept by `bench produce --keep-topic`.")
@@ -45,12 +46,13 @@ struct BenchConsumeCommand: Benchmark {
     var rack: String?
 
     @Option(
-        help: "The replica selection policy. Defaults to preferred if --rack is set.")
+        help: "The replica to fetch from. Defaults to 'preferred' with --rack, else 'leader'.")
     var readFrom: Selector?
 
     @Option(
         help: """
-            Pause this broker's process 90% of the time. The broker must be listed in --cluster-json.
+            The node ID of a broker to slow down, by pausing its process 90% of the time. Requires --cluster-json, \
+            to find the process.
             """)
     var slowBroker: Int32?
 

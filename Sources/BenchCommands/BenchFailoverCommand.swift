@@ -23,10 +23,11 @@ struct BenchFailoverCommand: AsyncParsableCommand {
             runs, so more than one run requires `millrace dev --restart`.
             """)
 
-    @Option(help: "The node to fail: the partitions' leader (broker) or the active controller.")
+    @Option(
+        help: "The node to stop: 'broker' (the partition leader) or 'controller' (the active one).")
     var role: Role
 
-    @Option(help: "The signal to send: kill (SIGKILL) or term (SIGTERM, a graceful shutdown).")
+    @Option(help: "The signal to send: 'kill' (SIGKILL) or 'term' (SIGTERM, a graceful shutdown).")
     var signal: Signal = .kill
 
     @Flag(help: "Pause the process with SIGSTOP instead, and resume it afterwards.")

@@ -11,14 +11,14 @@ struct BenchQueueCommand: AsyncParsableCommand {
         commandName: "queue",
         abstract: "Measure share group throughput and the accuracy of delayed delivery.",
         discussion:
-            "Workers acquire and accept all records. Then 200 records are sent with delays of up to 2 seconds; the"
+            "Consumers accept all records. Then 200 records are sent with a deliver-after header up to 2 s ahead; the"
             + " reported latencies show how late they were delivered."
     )
 
-    @Option(help: "Number of workers (share consumers).")
+    @Option(help: "Number of share consumers.")
     var workers = 10
 
-    @Option(help: "Maximum number of records that a worker acquires at a time.")
+    @Option(help: "Maximum number of records that a consumer acquires at a time.")
     var batch = 100
 
     @Option(help: "Number of 100-byte records.")

@@ -9,7 +9,7 @@ struct ControllerCommand: AsyncParsableCommand {
         commandName: "controller",
         abstract: "Run a controller.",
         discussion:
-            "Controllers form the Raft quorum that stores the cluster metadata. SIGTERM shuts it down gracefully."
+            "Controllers form the Raft quorum that stores the cluster metadata. SIGTERM shuts one down gracefully."
     )
 
     @OptionGroup var node: NodeOptions

@@ -61,7 +61,7 @@ struct SecurityOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "Authenticate as a cluster node, with the cluster secret in this file.",
+            "Authenticate as a cluster node, with a copy of the nodes' cluster.secret.file.",
             valueName: "file"),
         completion: .file())
     var secretFile: String?
@@ -97,7 +97,7 @@ package struct ClientOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             "Comma-separated bootstrap servers. Defaults to $MILLRACE_BOOTSTRAP, then the"
-                + " profile, then 127.0.0.1:9092.",
+                + " --profile file, then 127.0.0.1:9092.",
             valueName: "host:port"))
     package var bootstrap: String?
 

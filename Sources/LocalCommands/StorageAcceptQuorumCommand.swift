@@ -11,11 +11,11 @@ struct StorageAcceptQuorumCommand: AsyncParsableCommand {
         commandName: "accept-quorum",
         abstract: "Allow a stopped node to rejoin after permanent metadata loss (unsafe recovery).",
         discussion: """
-            On a broker: a broker shuts down if the controllers lack committed metadata, for example because they were \
-            reformatted or restored from an old backup. If that metadata is permanently lost, run this command on every \
-            broker and restart it. The broker's copy of the metadata is quarantined, not deleted. At startup, the broker \
-            also quarantines the logs of topics that the controllers do not know. Recover those topics with \
-            `millrace topic restore`.
+            On a broker: a broker shuts down if the controllers lack committed metadata, for example because they \
+            were reformatted or restored from an old backup. If that metadata is permanently lost, run this command \
+            on every broker and restart it. The broker's copy of the metadata is quarantined (renamed), not deleted. \
+            At startup, the broker also quarantines the logs of topics that the controllers do not know. Recover \
+            those topics with `millrace topic restore`.
 
             On a controller: a controller that has lost metadata, or was reformatted, does not vote until it has \
             replicated from a leader. If no leader can be elected because the other controllers' disks are permanently \

@@ -7,7 +7,7 @@ import Storage
 /// `millrace storage`: formats, inspects and repairs a node's directories.
 package struct StorageCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "storage", abstract: "Format, inspect and repair a node's data directories.",
+        commandName: "storage", abstract: "Format, inspect and repair a node's log directories.",
         subcommands: [
             StorageFormatCommand.self, StorageInfoCommand.self, StorageRestoreCommand.self,
             StorageAcceptQuorumCommand.self, StorageRandomIDCommand.self,
@@ -20,7 +20,7 @@ struct StorageInfoCommand: AsyncParsableCommand {
 
     static let configuration = CommandConfiguration(
         commandName: "info",
-        abstract: "Show the cluster ID, node ID and directory ID of each data directory.")
+        abstract: "Show the cluster ID, node ID and directory ID of each log directory.")
 
     @OptionGroup var node: NodeOptions
 

@@ -7,9 +7,11 @@ import Identity
 struct StorageCreateSecretCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "create-secret",
-        abstract: "Generate a cluster secret file, readable only by its owner.")
+        abstract:
+            "Generate the secret with which nodes authenticate each other (cluster.secret.file).")
 
-    @Argument(help: "The file to create. It must not exist.", completion: .file()) var file: String
+    @Argument(help: "The file to create, with mode 0600. It must not exist.", completion: .file())
+    var file: String
 
     func run() throws {
         let digits = [UInt8].random(count: 32).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }

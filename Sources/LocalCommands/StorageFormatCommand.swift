@@ -11,7 +11,7 @@ import Storage
 struct StorageFormatCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "format",
-        abstract: "Format a node's data directories before its first start.",
+        abstract: "Format a node's log.dirs and metadata.log.dir before its first start.",
         discussion: """
             A controller requires exactly one of three options; a broker takes none of them.
 

@@ -24,8 +24,8 @@ struct ClusterNodesCommand: AsyncParsableCommand {
             active controller, the command shows the last known nodes with recovery advice, and exits with status 1.
 
             With --balance, it shows each broker's load and disk usage, its deviation from the mean, and the status \
-            of the balancer. Rates are averaged over about one minute. Use `millrace topic hot` to find the busiest \
-            partitions.
+            of the balancer, which moves replicas automatically to even out the load. Rates are averaged over about \
+            one minute. Use `millrace topic hot` to find the busiest partitions.
             """)
 
     @Flag(help: "Show the load distribution across brokers.")

@@ -137,9 +137,9 @@ struct QuorumRemoveVoterCommand: AsyncParsableCommand {
         commandName: "remove-voter",
         abstract: "Remove a voter from the quorum, whether it is running or not.",
         discussion: """
-            The change is rejected if the remaining live, caught-up voters would not form a majority, so remove failed \
-            voters first. A removed controller remains an observer until it is stopped. To replace a voter's lost disk, \
-            use only `add-voter`.
+            The change is rejected if the remaining live, caught-up voters would not form a majority, so remove \
+            failed voters first. A removed controller remains an observer until it is stopped. To replace a voter's \
+            lost disk, do not remove the voter; run `add-voter` instead.
             """)
 
     @Argument(

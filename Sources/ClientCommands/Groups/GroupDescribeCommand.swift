@@ -14,8 +14,10 @@ struct GroupDescribeCommand: AsyncParsableCommand {
             OFFSET is the committed offset, the next record that the group consumes, and TIMESTAMP is that record's \
             timestamp. LAG is the number of unconsumed records, and TIME LAG is the age of the oldest one.
 
-            For a share group, the command shows the number of unfinished records in each partition, and which share \
-            consumer (WORKER) has acquired which records.
+            For a share group, the command shows each partition's unfinished records: those that the group has read, \
+            but not yet accepted or discarded. It also shows which consumer (WORKER) has acquired which records. A \
+            record is delayed until the time in its deliver-after header, or until its redelivery delay has passed. \
+            A partition is blocked if the group can't make progress in it.
             """)
 
     @Argument(help: "The group ID.")

@@ -19,12 +19,12 @@ struct GroupConfigureCommand: AsyncParsableCommand {
 
     @Option(
         help:
-            "The start position in partitions that the group has not consumed yet. By default, the first consumer decides."
+            "Where to start in partitions that the group has not consumed. Defaults to the first consumer's setting."
     )
     var start: Start?
 
     @Option(
-        help: "How long a consumer may hold a record before it is redelivered. Initially 30000.")
+        help: "The record lock duration, after which a record is redelivered. Initially 30000.")
     var lockMs: Int32?
 
     @Option(help: "Maximum delivery attempts before a record is discarded. Initially 5.")
@@ -32,7 +32,7 @@ struct GroupConfigureCommand: AsyncParsableCommand {
 
     @Option(
         help:
-            "The topic that receives a copy of each rejected or abandoned record, with the reason. Use '' for none."
+            "The topic for copies of records that are rejected or reach --max-deliveries. Use '' for none."
     )
     var deadLetterTopic: String?
 
@@ -71,8 +71,9 @@ struct GroupRedeliverCommand: AsyncParsableCommand {
         commandName: "redeliver",
         abstract: "Redeliver a share group's dead-lettered records.",
         discussion: """
-            Reads the dead letters written since the last run, and redelivers the original records from their source \
-            topics, to this group only. Progress is stored in the consumer group GROUP.redeliver.
+            Reads the records written to the group's dead-letter topic since the last run, and redelivers the \
+            original records from their source topics, to this group only. Progress is stored in the consumer group \
+            GROUP.redeliver.
             """)
 
     @Argument(help: "The group ID.")

@@ -43,7 +43,7 @@ struct PartitionReassignCommand: AsyncParsableCommand {
     @Option(
         parsing: .singleValue,
         help: ArgumentHelp(
-            "Cordon this broker and move all its replicas to other brokers (repeatable).",
+            "Move all replicas off this broker, and assign it no new ones (repeatable).",
             valueName: "broker"))
     var drain: [Int32] = []
 

@@ -16,8 +16,9 @@ package struct ConsumeCommand: AsyncParsableCommand {
             after writing them to standard output. --from-beginning and --from-time then apply only to partitions \
             without a committed offset.
 
-            With --share, it joins a share group (a queue): all members receive records from all partitions, and each \
-            record is accepted after it is written. --exit-at-end then exits after 2 seconds without records.
+            With --share, it joins a share group (a queue): all members receive records from all partitions, and \
+            each record is acknowledged after it is written. --exit-at-end then exits after 2 seconds without \
+            records.
 
             --format json prints one object per line, with the fields topic, partition, offset, timestamp, key, value \
             and headers. Keys and values that are not valid UTF-8 are printed as {"base64": "…"}.
@@ -74,7 +75,7 @@ package struct ConsumeCommand: AsyncParsableCommand {
     @Option(help: "Exit after this many records.")
     var maxMessages: Int?
 
-    @Flag(help: "Exit after the last record that was committed when the command started.")
+    @Flag(help: "Exit after reaching the offsets that were the end of the log at startup.")
     var exitAtEnd = false
 
     @Option(

@@ -63,8 +63,8 @@ package struct ProduceCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "The partitioner: key-hash hashes the key and spreads keyless records evenly, sticky switches per batch,"
-                + " and round-robin per record. Defaults to the partition in the JSON input, then key-hash."
+            "'key-hash' hashes the key and spreads keyless records evenly. 'sticky' switches partitions per batch,"
+                + " and 'round-robin' per record. Defaults to the partition in the JSON input, then 'key-hash'."
         )
     )
     var partitioner: PartitionerOption?

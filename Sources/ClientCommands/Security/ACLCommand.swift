@@ -157,8 +157,8 @@ package struct ACLCommand: AsyncParsableCommand {
 
     struct ACLOptions: ParsableArguments {
         @Option(help: "The user that the ACL applies to, or * for all users.") var user: String?
-        @Option(help: "The role that the ACL applies to; see `millrace user alter`.") var role:
-            String?
+        @Option(help: "The role (set of users) that the ACL applies to; see `millrace user`.")
+        var role: String?
         @Option(
             help: ArgumentHelp(
                 "Comma-separated operations to allow: "

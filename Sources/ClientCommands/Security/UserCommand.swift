@@ -12,9 +12,12 @@ package struct UserCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "user", abstract: "Manage users, passwords and roles.",
         discussion: """
-            A user's password works for SASL/SCRAM, SASL/PLAIN and HTTP Basic authentication. This command sends only \
-            salted hashes to the cluster. To create the first user, authenticate with --secret-file, or with the \
-            certificate of a principal in super.users.
+            A user's password works for SASL/SCRAM, SASL/PLAIN and HTTP Basic authentication. This command sends \
+            only salted hashes to the cluster. A role is a named set of users; an ACL for a role applies to all of \
+            them.
+
+            To create the first user, authenticate as a node by passing the nodes' cluster.secret.file as \
+            --secret-file, or use the certificate of a principal in super.users.
             """,
         subcommands: [Create.self, Alter.self, Delete.self, List.self])
 

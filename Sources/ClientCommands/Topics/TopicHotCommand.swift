@@ -8,9 +8,9 @@ struct TopicHotCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "hot", abstract: "Show the busiest topics, partitions and keys.",
         discussion: """
-            Topics and partitions are ranked by their produce and fetch throughput over about the last minute. Keys are \
-            sampled from the latest records of the busiest partitions. A key with a large share keeps its partition \
-            busy on any broker, so reassignment does not help.
+            Topics and partitions are ranked by their produce and fetch throughput over about the last minute. Keys \
+            are sampled from the latest records of the busiest partitions. If one key accounts for much of a \
+            partition's traffic, reassigning the partition only moves that load to another broker.
 
               millrace topic hot
               millrace topic hot orders --records 20000

@@ -10,15 +10,16 @@ struct TopicRestoreCommand: AsyncParsableCommand {
         abstract:
             "Restore topics that are missing from the metadata, from the brokers' stray logs.",
         discussion: """
-            A stray log is a partition directory that a broker has quarantined because it does not match the cluster \
-            metadata. Without a topic or --all, the command only lists stray logs.
+            A stray log is a partition directory that a broker has quarantined (renamed with the suffix .stray) \
+            because it does not match the cluster metadata. Without a topic or --all, the command only lists stray \
+            logs.
 
             A restored topic keeps its ID and the records of the most complete log of each partition. Its configs are \
             lost: retention is unlimited until you set retention.ms or another limit. Internal topics stay compacted. \
             Start all brokers first, because an offline broker may have the latest records.
             """)
 
-    @Argument(help: "The topic to restore. Ignored for selection if --topic-id is given.")
+    @Argument(help: "The topic to restore. If --topic-id is given, the ID selects the topic.")
     var topic: String?
 
     @Flag(help: "Restore all restorable topics.")
@@ -236,7 +237,7 @@ extension StrayLogDescription {
 struct TopicDiscardCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "discard",
-        abstract: "Permanently delete stray (quarantined) logs to free disk space.",
+        abstract: "Permanently delete stray logs, which do not match the cluster metadata.",
         discussion: "Run `millrace topic restore` without arguments to list the stray logs.")
 
     @Argument(help: "The topic whose stray logs to delete.")

@@ -11,9 +11,9 @@ package struct DevCommand: AsyncParsableCommand {
         commandName: "dev",
         abstract: "Run a local development cluster.",
         discussion: """
-            Each node runs as a separate process until Ctrl-C. The first run creates the data directory, and later \
-            runs resume the same cluster. Controllers that are added later join as observers; promote them with \
-            `millrace quorum add-voter`.
+            Each node runs as a separate process until Ctrl-C. The first run creates the directory DIR (--data), and \
+            later runs resume the same cluster. Controllers that are added later join as observers; promote them \
+            with `millrace quorum add-voter`.
 
             DIR/cluster.json lists the processes. Each node's configuration and log are in DIR/<role>-<id>. To restart \
             a node manually, run: millrace broker --config DIR/broker-1/node.properties
@@ -32,7 +32,8 @@ package struct DevCommand: AsyncParsableCommand {
     var port = 9092
 
     @Option(
-        help: ArgumentHelp("The data directory of the cluster.", valueName: "dir"),
+        help: ArgumentHelp(
+            "The directory for all nodes' configuration and data.", valueName: "dir"),
         completion: .directory)
     var data: String
 
