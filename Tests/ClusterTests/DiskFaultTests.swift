@@ -67,7 +67,7 @@ extension ClusterTests {
                     return state.leaderEpoch > 0 && state.isr.count == 3
                 }
                 let verified = try await Cluster.run("log", "verify", folder, in: cluster.directory)
-                #expect(!verified.contains("corrupt"), "\(verified)")
+                #expect(verified.hasPrefix("0 problems in "), "\(verified)")
             }
         }
 
