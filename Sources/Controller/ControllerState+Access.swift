@@ -39,8 +39,7 @@ extension ControllerState {
         return draft.result(())
     }
 
-    /// X9: principals are compared bytewise. Rejects a change that this metadata level would apply to another
-    /// principal.
+    /// Rejects a change that this metadata level would apply to another principal (X9: names are compared bytewise).
     private func rejectEquivalentNames(in changes: [AccessChange]) throws(Failure) {
         var access = image.access
         for change in changes {

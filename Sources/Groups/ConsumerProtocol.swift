@@ -71,7 +71,7 @@ enum ConsumerProtocol {
 }
 
 extension KafkaFieldReader {
-    /// X3: list lengths are limited. Requests carry these lists as opaque bytes, so the limit applies here.
+    /// X3: list lengths are limited here, because requests carry these lists as opaque bytes.
     fileprivate mutating func readTopicCount(minSize: Int) throws(Failure) -> Int {
         let count = try readCount(minSize: minSize)
         guard count <= RequestCost.maxElements else {

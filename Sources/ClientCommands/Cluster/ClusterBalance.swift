@@ -55,7 +55,7 @@ struct ClusterBalance {
             output,
             json: .object([
                 ("brokers", .array(load.brokers.map(json))),
-                ("balancing", .string(load.balancerStatus)),
+                ("balancerStatus", .string(load.balancerStatus)),
             ]), text: table.lines + ["", load.balancerStatus])
     }
 

@@ -108,8 +108,9 @@ struct ReplicaReassignmentTests {
         }
     }
 
-    /// The restored metadata does not know that the replica was removed and its log deleted. With an empty log this
-    /// broker could lead, and the others would truncate theirs.
+    /// The restored metadata does not know that the replica was removed and its log deleted.
+    ///
+    /// With an empty log this broker could lead, and the others would truncate theirs.
     @Test("A missing log that restored metadata relies on is reported as lost")
     func aMissingLogIsLostForMetadataThatMayBeOlder() async throws {
         try await ReplicaCluster.run { cluster in
