@@ -13,6 +13,7 @@ struct BrokerCommand: AsyncParsableCommand {
 
     @OptionGroup var node: NodeOptions
 
+    /// A file descriptor that reaches end-of-file when the parent `millrace dev` exits.
     @Option(help: .hidden)
     var parentPipe: Int32?
 

@@ -190,7 +190,7 @@ extension GroupCoordinator {
         return .done
     }
 
-    private mutating func removeOffset(of group: String, _ partition: TopicPartition) {
+    mutating func removeOffset(of group: String, _ partition: TopicPartition) {
         guard let removed = offsets[group]?.remove(partition) else { return }
         if offsets[group]?.isEmpty == true { offsets[group] = nil }
         context.output.records.append(
@@ -199,7 +199,7 @@ extension GroupCoordinator {
     }
 
     /// Removes a group that has no members and no offsets.
-    private mutating func removeEmpty(_ group: String) {
+    mutating func removeEmpty(_ group: String) {
         // A pending member finds out when it joins.
         classics[group]?.failParkedRequests(&context)
         let isStored =
@@ -212,17 +212,6 @@ extension GroupCoordinator {
     func exists(_ group: String) -> Bool {
         offsets[group] != nil || consumers[group] != nil || classics[group] != nil
             || pending[group] != nil
-    }
-
-    /// Returns when the group became empty: 0 if it never had members, `nil` if it has some.
-    private func emptySince(_ group: String) -> Int64? {
-        if let group = consumers[group] {
-            return group.members.isEmpty ? group.metadata.emptySince : nil
-        }
-        if let group = classics[group] {
-            return group.members.isEmpty ? group.metadata.emptySince : nil
-        }
-        return 0
     }
 
     /// Removes the offsets of deleted topics, so that a recreated topic does not inherit them.
@@ -247,30 +236,6 @@ extension GroupCoordinator {
                 }
             }
         }
-    }
-
-    /// Expires the offsets of groups that have been empty for the retention time, then empty groups without offsets.
-    mutating func removeExpired() {
-        let limit = context.wallClock - context.settings.offsetsRetention.milliseconds
-        var expired: [(group: String, partition: TopicPartition)] = []
-        for (group, offsets) in offsets {
-            guard let emptySince = emptySince(group), emptySince <= limit else { continue }
-            for committed in offsets.sorted where committed.committedAt <= limit {
-                expired.append((group, committed.partition))
-            }
-        }
-        for (group, partition) in expired.sorted(by: {
-            ($0.group, $0.partition) < ($1.group, $1.partition)
-        }) {
-            removeOffset(of: group, partition)
-        }
-
-        // Keep recently emptied groups, so that a restarting member finds the group's epochs.
-        let recent = context.wallClock - context.settings.retentionCheckInterval.milliseconds
-        let left = (Array(consumers.keys) + classics.keys).filter { group in
-            offsets[group] == nil && emptySince(group).map { $0 <= recent } == true
-        }
-        for group in left.sorted() { removeEmpty(group) }
     }
 }
 

@@ -229,33 +229,6 @@ package struct GroupCoordinator: Sendable {
         charge(group)
     }
 
-    /// When `tick` is due; `nil` without deadlines.
-    package var nextDeadline: MonotonicTime? { context.deadlines.next }
-
-    private mutating func tick() {
-        var groups: Set<String> = []
-        while let due = context.deadlines.removeFirst(until: context.now) {
-            switch due {
-            case .session(let name):
-                consumers[name.group]?.sessionExpired(name.member, &context)
-                classics[name.group]?.sessionExpired(name.member, &context)
-                groups.insert(name.group)
-            case .rebalance(let name):
-                consumers[name.group]?.rebalanceTimedOut(name.member, &context)
-                groups.insert(name.group)
-            case .assignment(let group):
-                consumers[group]?.assignmentIsDue(&context)
-                groups.insert(group)
-            case .phase(let group):
-                classics[group]?.phaseTimedOut(&context)
-                groups.insert(group)
-            case .retention:
-                removeExpired()
-            }
-        }
-        for group in groups.sorted() { finishStep(group) }
-    }
-
     private mutating func topicsChanged(_ topics: any GroupTopics, _ changed: Set<TopicID>) {
         let old = context.topics
         context.topics = topics

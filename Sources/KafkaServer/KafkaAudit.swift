@@ -33,7 +33,7 @@ extension KafkaRoutes {
             let (exchange, eventLoop) = (call.exchange, call.eventLoop)
             exchange.onOutcome.withLock { hook in
                 hook = { response in
-                    // X4: a large request yields many lines, so write them on its own loop, not on the connection's.
+                    // X4: a large request yields many lines, so write them on its handler's loop, not the connection's.
                     if eventLoop.inEventLoop {
                         record(response)
                     } else {

@@ -8,7 +8,9 @@ import ShareGroups
 /// A share group's backlog and blocked partitions.
 struct ShareGroupStatus: Sendable {
     struct Counts: Sendable {
+        /// Records that were read from the log but are not yet acknowledged or discarded.
         var unfinished = 0
+        /// Unfinished records that wait for their delivery time.
         var delayed = 0
     }
 
@@ -16,7 +18,9 @@ struct ShareGroupStatus: Sendable {
     enum Reason: String, CaseIterable, Sendable {
         case backlogLimit = "backlog_limit"
         case metadataLevel = "metadata_level"
+        /// The partition has the maximum number of acquired records.
         case lockLimit = "lock_limit"
+        /// A consumer holds one record for so long that it blocks later records with the same key.
         case heldKey = "held_key"
         case readFailure = "read_failure"
         case deadLetterFailure = "dead_letter_failure"

@@ -87,7 +87,7 @@ extension ServerCall {
         connection.changeCompleteBytes(by: held.body)
     }
 
-    /// Frees the message, and what was charged for decoding beyond `decoded` bytes.
+    /// Frees the message, and the memory charged for decoding beyond `decoded` bytes.
     func releaseBody(keepingDecoded decoded: Int = .max) {
         let old = held
         request = ByteBuffer()
@@ -106,14 +106,15 @@ extension ServerCall {
         if held.isWrite { connection.memory.endWrite() }
     }
 
-    /// Returns a reservation that covers a message until it is sent; `taken` is the grant made before its records were
-    /// read.
+    /// Returns a reservation that covers a response message until it is sent.
+    ///
+    /// - Parameter existing: the reservation made before its records were read.
     func share(for buffers: [ByteBuffer], _ taken: MemoryBudget.Reservation? = nil) -> MemoryBudget
         .Reservation?
     {
         let bytes = buffers.reduce(Self.messageOverheadBytes) { $0 + $1.readableBytes }
         if let taken {
-            // Records that were converted may have grown.
+            // Transcoded records may have grown.
             if bytes > taken.byteCount { taken.resize(to: bytes) }
             return taken
         }

@@ -1,11 +1,11 @@
 package import Essentials
 package import Transactions
 
-/// Queues a transaction's writes, in order, until its coordinator has verified it (T9).
+/// Queues a transaction's writes, in order, until its coordinator has verified it (KIP-890; T9 in INVARIANTS.md).
 ///
 /// Each partition leader and group coordinator has one per leader epoch, used only on its event loop.
 package final class TransactionAdmission {
-    /// Asks the coordinator for the number of the open transaction; must complete on the same event loop.
+    /// Requests the open transaction's `Transaction.number` from the coordinator; must complete on the same event loop.
     package typealias Verification = (@escaping (Result<Int64, Failure>) -> Void) -> Void
 
     private struct QueuedWrite {
@@ -17,7 +17,7 @@ package final class TransactionAdmission {
     package var gate = TransactionGate()
     private var waiting: [TransactionGate.Key: [QueuedWrite]] = [:]
 
-    /// Calls `next` with the number of the producer's open transaction, immediately if it is cached.
+    /// Calls `completion` with the open transaction's `Transaction.number`, immediately if it is cached.
     package func admit(
         _ entry: TransactionGate.Entry, asking ask: @escaping Verification,
         then next: @escaping (Result<Int64, Failure>) -> Void

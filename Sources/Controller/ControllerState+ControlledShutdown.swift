@@ -1,0 +1,33 @@
+import Essentials
+import HashTreeCollections
+import Metadata
+
+extension ControllerState {
+    /// Advances a controlled shutdown; returns `true` once the broker may exit.
+    mutating func advanceShutdown(
+        _ broker: BrokerRegistration, _ draft: inout MetadataChangeBuilder
+    ) -> Bool {
+        if !broker.inControlledShutdown {
+            draft.retire(
+                broker.id, because: .brokerStopped,
+                with: { _ in
+                    .brokerChange(
+                        BrokerChange(
+                            id: broker.id, epoch: broker.epoch, inControlledShutdown: true))
+                })
+            // Overwrites the offset of an earlier attempt, whose records may not have been committed.
+            sessions[broker.id]?.shutdownOffset = draft.nextOffset
+        }
+        // A controller that took over midway must assume that the leader moves are recent.
+        let moved = sessions[broker.id]?.shutdownOffset ?? draft.nextOffset
+        sessions[broker.id]?.shutdownOffset = moved
+        let others = draft.image.activeBrokers.map { sessions[$0.id]?.appliedOffset ?? 0 }
+        // C6: released only when it leads nothing and every active broker has applied the moves.
+        guard draft.image.leaderCount(of: broker.id) == 0, (others.min() ?? .max) >= moved else {
+            return false
+        }
+        if !broker.fenced { draft.fence(broker) }
+        sessions[broker.id] = nil
+        return true
+    }
+}
