@@ -214,7 +214,7 @@ extension ClusterTests {
             }
 
             var brokers: [Broker]
-            var balancing: String
+            var balancerStatus: String
         }
 
         private struct Hot: Decodable {
