@@ -22,7 +22,7 @@ package struct ACL: Hashable, Sendable {
     }
 
     /// `User:alice`, `User:*` or `Role:readers`.
-    @Bytewise package var principal: String
+    @BytewiseString package var principal: String
     /// An IP address, or `*`.
     package var host: String
     package var operation: AccessOperation
@@ -75,7 +75,7 @@ package struct ACL: Hashable, Sendable {
 extension ACL: Comparable {
     package static func < (left: ACL, right: ACL) -> Bool { left.order < right.order }
 
-    private var order: (Bytewise, Int8, String, Int8, String, Int) {
+    private var order: (BytewiseString, Int8, String, Int8, String, Int) {
         (
             _principal, scope.resource.kind.rawValue, scope.resource.name, operation.rawValue, host,
             (scope.isPrefix ? 2 : 0) + (denies ? 1 : 0)

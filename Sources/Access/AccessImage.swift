@@ -34,7 +34,7 @@ package struct AccessImage: Equatable, Sendable {
             known[mechanism] = credential
             credentials[user] = known.isEmpty ? nil : known
         case .roles(let user, let names):
-            let sorted = Set(names.map(Bytewise.init)).sorted().map(\.wrappedValue)
+            let sorted = Set(names.map(BytewiseString.init)).sorted().map(\.wrappedValue)
             roles[user] = sorted.isEmpty ? nil : sorted
         case .quota(let key, let limit):
             var limits = quotas[key.of("")] ?? UserMap()
@@ -63,7 +63,7 @@ package struct AccessImage: Equatable, Sendable {
         case .roles(let user, let names):
             let (stored, distinct) = (roles.storedName(of: user), Set(names))
             return stored.hasSameBytes(as: user)
-                && distinct.count == Set(names.map(Bytewise.init)).count
+                && distinct.count == Set(names.map(BytewiseString.init)).count
                 ? nil : .roles(user: stored, distinct.sorted())
         case .quota(let key, let limit):
             let stored = key.of(quotas[key.of("")]?.storedName(of: key.user) ?? key.user)

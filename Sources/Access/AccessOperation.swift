@@ -43,7 +43,7 @@ extension NamedChoice {
     package init(name: String) throws(Failure) {
         guard let found = Self.allCases.first(where: { $0.name == name }) else {
             let names = Self.allCases.map(\.name).joined(separator: ", ")
-            throw Failure(.invalidRequest, "'\(name.shortened)' is not one of: \(names)")
+            throw Failure(.invalidRequest, "'\(name.truncated)' is not one of: \(names)")
         }
         self = found
     }
@@ -51,7 +51,7 @@ extension NamedChoice {
 
 extension String {
     /// The first 256 bytes, for storing or showing untrusted input.
-    package var shortened: String {
+    package var truncated: String {
         utf8.count <= 256 ? self : String(decoding: utf8.prefix(256), as: UTF8.self)
     }
 }

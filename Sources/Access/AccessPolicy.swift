@@ -51,7 +51,7 @@ package struct AccessPolicy: Sendable {
         case .unprotected where allowsUnprotected: return .unprotected
         case .unprotected, .noMatch:
             var scope = scope
-            scope.resource = AccessResource(scope.resource.kind, scope.resource.name.shortened)
+            scope.resource = AccessResource(scope.resource.kind, scope.resource.name.truncated)
             return .missing(ACL("User:" + user, operation, scope))
         }
     }

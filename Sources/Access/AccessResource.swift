@@ -62,6 +62,6 @@ package struct AccessResource: Hashable, Sendable, CustomStringConvertible {
     }
 
     package var description: String {
-        kind == .cluster ? "the cluster" : "\(kind.name) '\(name.shortened)'"
+        kind == .cluster ? "the cluster" : "\(kind.name) '\(name.truncated)'"
     }
 }

@@ -13,7 +13,7 @@ package enum QuotaKind: String, Sendable, CaseIterable, NamedChoice {
 package struct QuotaKey: Hashable, Sendable, Comparable, CustomStringConvertible {
     package var kind: QuotaKind
     /// A user name; `*` for the default per user; empty if all users share the quota.
-    @Bytewise package var user: String
+    @BytewiseString package var user: String
     package var clientID: String
 
     package init(_ kind: QuotaKind, user: String = "", clientID: String = "") {

@@ -44,7 +44,7 @@ struct BenchQueueCommand: AsyncParsableCommand {
     private func measure(_ topic: String, _ client: MillraceClient) async throws {
         let group = "bench-\(UInt32.random(in: 0 ... .max))"
         let admin = Admin(client: client)
-        try await admin.configureQueue(group, QueueSettings())
+        try await admin.configureShareGroup(group, ShareGroupConfiguration())
         let producer = try Producer(client: client)
         var record = ProducerRecord(topic: topic, value: ByteBuffer(repeating: 120, count: 100))
         for _ in 0..<records { try await producer.submit(record) }
@@ -52,7 +52,7 @@ struct BenchQueueCommand: AsyncParsableCommand {
 
         var report = BenchReport()
         let start = SystemClock.now
-        try await runWorkers(records, of: topic, in: group, client) { _ in }
+        try await runConsumers(records, of: topic, in: group, client) { _ in }
         report.add(
             "recordsPerSecond", "Acquired and accepted",
             Double(records) * 1_000 / (SystemClock.now - start).inMilliseconds,
@@ -67,18 +67,18 @@ struct BenchQueueCommand: AsyncParsableCommand {
         }
         await producer.close()
         let lateness = Mutex(DurationHistogram.benchmark)
-        try await runWorkers(200, of: topic, in: group, client) { record in
+        try await runConsumers(200, of: topic, in: group, client) { record in
             guard let due = record.headers.first?.value.flatMap({ Int64(String(buffer: $0)) })
             else { return }
             lateness.withLock { $0.add(.milliseconds(SystemClock.unixMilliseconds - due)) }
         }
         report.add(lateness.withLock { $0 }, prefix: "lateness")
         report.print(output.output)
-        try await admin.deleteQueue(group)
+        try await admin.deleteShareGroup(group)
     }
 
     /// Runs the share consumers until they have accepted `count` records.
-    private func runWorkers(
+    private func runConsumers(
         _ count: Int, of topic: String, in group: String, _ client: MillraceClient,
         _ handler: @escaping @Sendable (ConsumedRecord) -> Void
     ) async throws {
@@ -87,14 +87,14 @@ struct BenchQueueCommand: AsyncParsableCommand {
         }
         let done = Atomic(0)
         try await withThrowingTaskGroup(of: Void.self) { tasks in
-            for worker in all {
+            for consumer in all {
                 tasks.addTask { @Sendable [batch] in
                     while done.load(ordering: .relaxed) < count {
-                        let acquired = try await worker.acquire(
+                        let acquired = try await consumer.acquire(
                             maxRecords: batch, timeout: .milliseconds(100))
                         guard !acquired.isEmpty else { continue }
                         for next in acquired { handler(next.record) }
-                        try await worker.acknowledge(acquired.map { ($0, .accept) })
+                        try await consumer.acknowledge(acquired.map { ($0, .accept) })
                         done.wrappingAdd(acquired.count, ordering: .relaxed)
                     }
                 }

@@ -129,7 +129,7 @@ struct MetadataBench {
         guard let failedBroker = image.brokers[1] else { return }
         let led = image.leaderCount(of: failedBroker.id)
         let deciding = Stopwatch()
-        guard let result = state.brokerGone(failedBroker.id, epoch: failedBroker.epoch) else {
+        guard let result = state.fenceDeadBroker(failedBroker.id, epoch: failedBroker.epoch) else {
             return
         }
         state.adopt(result)

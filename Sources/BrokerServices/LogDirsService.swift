@@ -115,7 +115,7 @@ package struct LogDirsService: Sendable {
                         + "delete the topic"))
         }
         // Deleting blocks on the disk, so it runs on a storage thread.
-        replicas.onPool { [disks = replicas.disks] in
+        replicas.onStorageThread { [disks = replicas.disks] in
             call.succeed(disks.deleteStrays(named: names))
         }
     }
@@ -136,7 +136,7 @@ package struct LogDirsService: Sendable {
             case .success(let perShard):
                 let logs = perShard.flatMap { $0 } + copies(of: topics)
                 // Describing strays reads the disks, so it runs on a storage thread.
-                replicas.onPool { call.succeed(describe(logs, topics, status)) }
+                replicas.onStorageThread { call.succeed(describe(logs, topics, status)) }
             case .failure(let error):
                 call.fail(Failure(.unknownServerError, "\(error)"))
             }

@@ -44,13 +44,13 @@ final class ClientCore: @unchecked Sendable {
     private var topicsInUse: Set<String> = []
     private var refreshedAt: NIODeadline?
     /// The metadata refresh in progress, and its waiters.
-    private var refreshing: (round: MetadataRound, waiters: [RefreshHandler])?
+    private var refreshing: (round: MetadataRefresh, waiters: [RefreshHandler])?
     /// The waiters for the next refresh.
     private var nextWaiters: [RefreshHandler] = []
     /// The failed leaders whose replacements are being discovered.
     private var lostLeaders: Set<BrokerAddress> = []
     /// The last completed refresh.
-    private(set) var lastRound = MetadataRound()
+    private(set) var lastRound = MetadataRefresh()
     private var observers: [ObjectIdentifier: any ClientObserver] = [:]
     private var timer: RepeatedTask?
     private var staleLeaderDetector = StaleLeaderDetector()
@@ -268,7 +268,7 @@ final class ClientCore: @unchecked Sendable {
 
     private func startRefresh() {
         if isClosed { return finishRefresh(with: .closed) }
-        refreshing = (MetadataRound(number: lastRound.number + 1), nextWaiters)
+        refreshing = (MetadataRefresh(number: lastRound.number + 1), nextWaiters)
         nextWaiters = []
         var request = WireMetadataRequest()
         request.topics = topicsInUse.sorted()

@@ -21,7 +21,7 @@ struct BrokerCommand: AsyncParsableCommand {
         let process = NodeProcess(
             configuration: try node.load(role: .broker), options: node, parentPipe: parentPipe)
         try await process.run {
-            BrokerNode(configuration: $0, metrics: $1, thresholds: $2, logger: $3)
+            BrokerNode(configuration: $0, metrics: $1, logLevels: $2, logger: $3)
         }
     }
 }

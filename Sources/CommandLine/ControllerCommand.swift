@@ -21,7 +21,7 @@ struct ControllerCommand: AsyncParsableCommand {
         let process = NodeProcess(
             configuration: try node.load(role: .controller), options: node, parentPipe: parentPipe)
         try await process.run {
-            ControllerNode(configuration: $0, metrics: $1, thresholds: $2, logger: $3)
+            ControllerNode(configuration: $0, metrics: $1, logLevels: $2, logger: $3)
         }
     }
 }

@@ -18,24 +18,24 @@ struct NodeLogHandler: LogHandler {
     /// The node's name, such as `broker-1`.
     private let label: String
     private let format: NodeConfiguration.LogFormat
-    private let thresholds: LogThresholds
+    private let logLevels: LogThresholds
     private let counts: LogCounts
     private var part: LogLevels.Component?
     /// The level override of this logger, if any.
     private var levelOverride: Logger.Level?
 
     init(
-        label: String, format: NodeConfiguration.LogFormat, thresholds: LogThresholds,
+        label: String, format: NodeConfiguration.LogFormat, logLevels: LogThresholds,
         counts: LogCounts
     ) {
         self.label = label
         self.format = format
-        self.thresholds = thresholds
+        self.logLevels = logLevels
         self.counts = counts
     }
 
     var logLevel: Logger.Level {
-        get { levelOverride ?? thresholds.level(of: part) }
+        get { levelOverride ?? logLevels.level(of: part) }
         set { levelOverride = newValue }
     }
 

@@ -79,11 +79,11 @@ enum Main {
     private static func report(_ error: any Error, isParsed: Bool) -> Int32 {
         let code = RootCommand.exitCode(for: error)
         if code == .success {
-            print(tidiedHelp(RootCommand.fullMessage(for: error)))
+            print(condensedHelp(RootCommand.fullMessage(for: error)))
             return 0
         }
         if code == .validationFailure, !isParsed {
-            printError(tidiedHelp(RootCommand.fullMessage(for: error)))
+            printError(condensedHelp(RootCommand.fullMessage(for: error)))
             let typed = CommandLine.arguments.dropFirst()
             if let suggestion = nearestCommand(to: typed, below: RootCommand.self) {
                 printError("Did you mean '\(suggestion)'?")

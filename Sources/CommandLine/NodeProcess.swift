@@ -40,8 +40,8 @@ struct NodeProcess {
         let metrics = MetricsRegistry()
         // Also collect the metrics that libraries emit through swift-metrics.
         MetricsSystem.bootstrap(metrics)
-        let thresholds = LogThresholds(configuration.logLevels)
-        let logger = makeLogger(thresholds, LogCounts(metrics))
+        let logLevels = LogThresholds(configuration.logLevels)
+        let logger = makeLogger(logLevels, LogCounts(metrics))
         ShutdownSignals.install(parentPipe: parentPipe) { signal in
             logger.warning("ignoring a signal", metadata: ["signal": "\(signal)"])
         } onStop: {
@@ -49,7 +49,7 @@ struct NodeProcess {
         }
         try checkDirectories()
         try checkPort()
-        let node = try makeNode(configuration, metrics, thresholds, logger)
+        let node = try makeNode(configuration, metrics, logLevels, logger)
         node.onFailure = { continuation.yield(.fatalFailure($0)) }
         let starting = Task {
             do {
@@ -84,10 +84,10 @@ struct NodeProcess {
 
     private var name: String { "\(configuration.role.rawValue) \(configuration.nodeID)" }
 
-    private func makeLogger(_ thresholds: LogThresholds, _ counts: LogCounts) -> Logger {
+    private func makeLogger(_ logLevels: LogThresholds, _ counts: LogCounts) -> Logger {
         Logger(label: "\(configuration.role.rawValue)-\(configuration.nodeID)") {
             NodeLogHandler(
-                label: $0, format: configuration.logFormat, thresholds: thresholds, counts: counts)
+                label: $0, format: configuration.logFormat, logLevels: logLevels, counts: counts)
         }
     }
 

@@ -11,7 +11,7 @@ package enum ClusterSecrets {
     /// A node sends the first secret and accepts all of them, which allows a rolling rotation.
     package static func read(_ path: String) throws(ConfigurationError) -> [String] {
         let secrets = try readFile(path).split(whereSeparator: \.isNewline).map {
-            $0.trimmingBlanks
+            $0.trimmingWhitespace
         }
         let areUsable = secrets.allSatisfy { secret in
             (16...1024).contains(secret.utf8.count)

@@ -26,7 +26,7 @@ package struct ConfigDefinition: Sendable {
     package func validationError(for value: String) -> String? {
         guard value.utf8.count <= 1000 else { return "\(name) takes at most 1000 characters" }
         if values.allows(value), isParsable(value) { return nil }
-        return "\(name) takes \(values.configDescription), not '\(value)'"
+        return "\(name) takes \(values.dynamicConfigDescription), not '\(value)'"
     }
 
     /// All dynamic configs, sorted by name.

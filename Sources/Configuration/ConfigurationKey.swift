@@ -23,7 +23,7 @@ package struct ConfigurationKey: Sendable {
             values = .integer(bounds, unit: unit)
         }
         name = node.name
-        form = values.keyDescription
+        form = values.staticConfigDescription
         self.values = values
         self.documentation = documentation
         self.defaultText = node.defaultText ?? defaultText

@@ -54,7 +54,7 @@ extension SettingType<[String: SecurityProtocol]> {
             read: { text in
                 var protocols: [String: SecurityProtocol] = [:]
                 for item in ValueFormat.items(of: text.uppercased()) where !item.isEmpty {
-                    let pair = item.split(separator: ":").map { $0.trimmingBlanks }
+                    let pair = item.split(separator: ":").map { $0.trimmingWhitespace }
                     guard pair.count == 2, let value = SecurityProtocol(rawValue: pair[1]) else {
                         return nil
                     }

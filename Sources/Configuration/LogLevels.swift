@@ -47,7 +47,7 @@ extension LogLevels: CustomStringConvertible {
         var hasGeneral = false
         for item in ValueFormat.items(of: text.lowercased()) {
             let words = item.split(separator: "=", omittingEmptySubsequences: false)
-                .map { $0.trimmingBlanks }
+                .map { $0.trimmingWhitespace }
             guard let last = words.last, let level = Level(rawValue: last) else { return nil }
             if words.count == 1, !hasGeneral {
                 defaultLevel = level

@@ -117,7 +117,7 @@ extension SettingType<Set<Principal>> {
         .text(
             "principals such as User:alice;User:CN=bob,O=Example",
             read: { text in
-                let items = text.fields(separatedBy: ";").map(\.trimmingBlanks).filter {
+                let items = text.fields(separatedBy: ";").map(\.trimmingWhitespace).filter {
                     !$0.isEmpty
                 }
                 let names = items.compactMap { $0.removingBytes(ofPrefix: "User:") }

@@ -72,8 +72,8 @@ extension NodeConfiguration {
                 throw .malformed(origin, text: argument)
             }
             try configuration.set(
-                argument[..<separator].trimmingBlanks,
-                to: argument[argument.index(after: separator)...].trimmingBlanks, from: origin)
+                argument[..<separator].trimmingWhitespace,
+                to: argument[argument.index(after: separator)...].trimmingWhitespace, from: origin)
         }
         if let role { try configuration.applyRole(role) }
         configuration.deriveDefaults()

@@ -44,7 +44,7 @@ package class NodeSettings: @unchecked Sendable {
         .text(
             "comma-separated directories",
             read: { text in
-                let directories = text.split(separator: ",").map { $0.trimmingBlanks }
+                let directories = text.split(separator: ",").map { $0.trimmingWhitespace }
                 return directories.isEmpty || directories.contains("") ? nil : directories
             }, write: { $0.joined(separator: ",") }),
         default: ["/var/lib/millrace"],
@@ -100,7 +100,7 @@ package class NodeSettings: @unchecked Sendable {
         documentation:
             "The certificate principals that are authenticated as nodes of this cluster.")
     package let requiresNodeAuthentication = Setting(
-        "cluster.node.authentication.required", .flag, default: true,
+        "cluster.node.authentication.required", .boolean, default: true,
         documentation:
             "Whether inter-node requests must be authenticated. Disable it only while you roll "
             + "out a cluster secret or node certificates in a running cluster.")
@@ -113,7 +113,7 @@ package class NodeSettings: @unchecked Sendable {
         "super.users", .principals, default: [], "none",
         documentation: "The principals that are allowed every operation, regardless of ACLs.")
     package let allowsEveryoneIfNoACLFound = Setting(
-        "allow.everyone.if.no.acl.found", .flag, default: false,
+        "allow.everyone.if.no.acl.found", .boolean, default: false,
         documentation: "Whether all users may access a resource that has no ACL.")
     package let jwksLocation = Setting(
         "sasl.oauthbearer.jwks.endpoint.url", .optionalText("a file or an https URL"), default: nil,
@@ -152,7 +152,7 @@ package class NodeSettings: @unchecked Sendable {
     // MARK: Web console
 
     package let consoleEnabled = Setting(
-        "console.enable", .flag, default: true,
+        "console.enable", .boolean, default: true,
         documentation: "Whether a broker serves the web console at /console/.")
     package let consoleHosts = Setting(
         "console.hosts",

@@ -47,9 +47,9 @@ package enum PropertiesFile {
         while let character = rest.popFirst() {
             if character == "=" || character == ":" {
                 let value = rest.drop(while: \.isBlank)
-                let trimmed = key.trimmingBlanks
+                let trimmed = key.trimmingWhitespace
                 guard !trimmed.isEmpty else { return nil }
-                return Entry(key: trimmed, value: unescape(value).trimmingBlanks, line: line)
+                return Entry(key: trimmed, value: unescape(value).trimmingWhitespace, line: line)
             }
             if character == "\\", let escaped = rest.popFirst() {
                 key.append(escaped)
@@ -96,7 +96,7 @@ extension Character {
 
 extension StringProtocol {
     /// The text without leading and trailing spaces and tabs.
-    var trimmingBlanks: String {
+    var trimmingWhitespace: String {
         let start = drop { $0 == " " || $0 == "\t" }
         let trailing = start.reversed().prefix { $0 == " " || $0 == "\t" }.count
         return String(start.dropLast(trailing))

@@ -50,13 +50,13 @@ package class ReplicationSettings: NodeSettings, @unchecked Sendable {
             "The maximum rate, in bytes per second, at which a leader sends to replicas that are "
             + "being added. If unset, the throttle adapts to client latency.")
     package let controlledShutdown = Setting(
-        "controlled.shutdown.enable", .flag, default: true,
+        "controlled.shutdown.enable", .boolean, default: true,
         documentation: "Whether a broker transfers partition leadership before it shuts down.")
 
     // MARK: Topic creation, leader election and balancing
 
     package let createsTopicsAutomatically = Setting(
-        "auto.create.topics.enable", .flag, default: true,
+        "auto.create.topics.enable", .boolean, default: true,
         documentation:
             "Whether a topic is created automatically when a Kafka client requests its metadata "
             + "and allows auto-creation.")
@@ -86,7 +86,7 @@ package class ReplicationSettings: NodeSettings, @unchecked Sendable {
         documentation:
             "The minimum number of in-sync replicas required to accept an acks=all write.")
     package let allowsUncleanElection = Setting(
-        topic: "unclean.leader.election.enable", node: "unclean.leader.election.enable", .flag,
+        topic: "unclean.leader.election.enable", node: "unclean.leader.election.enable", .boolean,
         default: false,
         documentation:
             "Whether a replica that may lack committed records can be elected leader as a last "
@@ -100,7 +100,7 @@ package class ReplicationSettings: NodeSettings, @unchecked Sendable {
             + "have been restored to an earlier state. The wait is at least one minute for a broker "
             + "that is starting.")
     package let leaderRebalance = Setting(
-        cluster: "auto.leader.rebalance.enable", node: "auto.leader.rebalance.enable", .flag,
+        cluster: "auto.leader.rebalance.enable", node: "auto.leader.rebalance.enable", .boolean,
         default: true,
         documentation:
             "Whether leadership returns automatically to the preferred replica once it is in "
@@ -120,7 +120,7 @@ package class ReplicationSettings: NodeSettings, @unchecked Sendable {
             "The leader imbalance allowed per broker. Leadership returns to a broker only if "
             + "others lead more than this percentage of its preferred partitions.")
     package let autoBalance = Setting(
-        cluster: "auto.balance.enable", node: "auto.balance.enable", .flag, default: true,
+        cluster: "auto.balance.enable", node: "auto.balance.enable", .boolean, default: true,
         documentation:
             "Whether partitions are reassigned automatically to balance load and disk usage "
             + "across brokers. `millrace cluster --balance` shows the status. Explicitly assigned "
@@ -130,7 +130,7 @@ package class ReplicationSettings: NodeSettings, @unchecked Sendable {
         .text(
             "comma-separated entries of log.dirs, or * for all",
             read: { text in
-                let directories = text.split(separator: ",").map { $0.trimmingBlanks }
+                let directories = text.split(separator: ",").map { $0.trimmingWhitespace }
                 return directories.contains("") ? nil : directories
             }, write: { $0.isEmpty ? nil : $0.joined(separator: ",") }),
         default: [],

@@ -33,7 +33,7 @@ extension SettingType<Double> {
 }
 
 extension SettingType<Bool> {
-    static var flag: Self { Self(form: .flag, read: { Bool($0) }, write: { String($0) }) }
+    static var boolean: Self { Self(form: .boolean, read: { Bool($0) }, write: { String($0) }) }
 }
 
 extension SettingType<String> {

@@ -150,7 +150,7 @@ package class StorageSettings: ReplicationSettings, @unchecked Sendable {
             "How long compaction retains tombstones. A consumer or replica that lags for longer "
             + "misses the deletion.")
     package let cleanerEnabled = Setting(
-        "log.cleaner.enable", .flag, default: true,
+        "log.cleaner.enable", .boolean, default: true,
         documentation:
             "Whether a broker runs the log cleaner, which compacts topics with "
             + "cleanup.policy=compact.")

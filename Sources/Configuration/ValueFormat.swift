@@ -3,7 +3,7 @@ package enum ValueFormat: Equatable, Sendable {
     case integer(ClosedRange<Int64>, unit: String = "")
     /// A number from 0 to 1.
     case ratio
-    case flag
+    case boolean
     case oneOf([String])
     /// A comma-separated list of one or more of the given values.
     case listOf([String])
@@ -11,7 +11,7 @@ package enum ValueFormat: Equatable, Sendable {
     case text(String)
 
     /// A description of valid values for messages about dynamic configs.
-    package var configDescription: String {
+    package var dynamicConfigDescription: String {
         switch self {
         case .integer(let range, let unit):
             Self.number(unit)
@@ -19,7 +19,7 @@ package enum ValueFormat: Equatable, Sendable {
                     ? ", \(range.lowerBound) or more"
                     : ", \(range.lowerBound) to \(range.upperBound)")
         case .ratio: "a number from 0 to 1"
-        case .flag: "true, false"
+        case .boolean: "true, false"
         case .oneOf(let allowed): allowed.joined(separator: ", ")
         case .listOf(let allowed): "a list of \(allowed.joined(separator: ", "))"
         case .text(let description): description
@@ -27,7 +27,7 @@ package enum ValueFormat: Equatable, Sendable {
     }
 
     /// A description of valid values for messages about the static configuration.
-    package var keyDescription: String {
+    package var staticConfigDescription: String {
         switch self {
         case .integer(let range, let unit):
             Self.number(unit)
@@ -35,7 +35,7 @@ package enum ValueFormat: Equatable, Sendable {
                     ? ", at least \(range.lowerBound)"
                     : " from \(range.lowerBound) to \(range.upperBound)")
         case .ratio: "a number from 0 to 1"
-        case .flag: "true or false"
+        case .boolean: "true or false"
         case .oneOf(let allowed): "one of \(allowed.joined(separator: ", "))"
         case .listOf(let allowed): "\(allowed.joined(separator: ", ")) or both"
         case .text(let description): description
@@ -50,7 +50,7 @@ package enum ValueFormat: Equatable, Sendable {
         switch self {
         case .integer(let range, _): return Int64(text).map(range.contains) ?? false
         case .ratio: return Double(text).map((0...1).contains) ?? false
-        case .flag: return text == "true" || text == "false"
+        case .boolean: return text == "true" || text == "false"
         case .oneOf(let allowed): return allowed.contains(text)
         case .listOf(let allowed): return Self.items(of: text).allSatisfy(allowed.contains)
         case .text: return true
@@ -60,13 +60,13 @@ package enum ValueFormat: Equatable, Sendable {
     /// Lowercases flags and enum values, which are case-insensitive in the static configuration.
     func normalized(_ text: String) -> String {
         switch self {
-        case .flag, .oneOf: allows(text) ? text : text.lowercased()
+        case .boolean, .oneOf: allows(text) ? text : text.lowercased()
         case .integer, .ratio, .listOf, .text: text
         }
     }
 
     /// Splits a comma-separated list into at least one trimmed, possibly empty item.
     package static func items(of list: String) -> [String] {
-        list.split(separator: ",", omittingEmptySubsequences: false).map { $0.trimmingBlanks }
+        list.split(separator: ",", omittingEmptySubsequences: false).map { $0.trimmingWhitespace }
     }
 }

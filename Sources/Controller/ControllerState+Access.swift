@@ -25,18 +25,18 @@ extension ControllerState {
         } else if let saltKey, image.access.saltKey == nil, !changes.isEmpty {
             changes.append(.saltKey(saltKey))
         }
-        var draft = MetadataChangeBuilder(image: image, options: options)
-        draft.append(changes.map { MetadataRecord.access($0) })
-        guard draft.fits else {
+        var builder = MetadataChangeBuilder(image: image, options: options)
+        builder.append(changes.map { MetadataRecord.access($0) })
+        guard builder.fits else {
             throw Failure(.invalidRequest, "the changes are too large for one request; split it")
         }
-        guard draft.image.access.count <= Self.maxAccessEntries else {
+        guard builder.image.access.count <= Self.maxAccessEntries else {
             throw Failure(
                 .policyViolation,
                 "a cluster may have at most \(Self.maxAccessEntries) users, ACLs and quotas; use roles "
                     + "and prefixes to reduce the number of ACLs")
         }
-        return draft.result(())
+        return builder.result(())
     }
 
     /// Rejects a change that this metadata level would apply to another principal (X9: names are compared bytewise).

@@ -61,21 +61,21 @@ extension ControllerState {
                 .staleBrokerEpoch,
                 "broker \(request.broker) is not registered with epoch \(request.epoch)")
         }
-        var draft = MetadataChangeBuilder(image: image, options: options, readiness: readiness)
-        draft.maySplit = true
+        var builder = MetadataChangeBuilder(image: image, options: options, readiness: readiness)
+        builder.maySplit = true
         // The only leader change that an ISR change can cause is the completion of a reassignment.
-        draft.reason = .reassigned
+        builder.reason = .reassigned
         var outcomes: [AlterPartitionOutcome] = []
         for change in request.changes {
-            let error = rejection(of: change, by: request.broker, in: draft.image)
+            let error = rejection(of: change, by: request.broker, in: builder.image)
             if error == nil {
-                draft.reconcile(change.id) { $0.proposedISR = change.isr.map(\.broker) }
+                builder.reconcile(change.id) { $0.proposedISR = change.isr.map(\.broker) }
             }
             outcomes.append(
                 AlterPartitionOutcome(
-                    id: change.id, error: error, state: draft.image.partition(change.id)))
+                    id: change.id, error: error, state: builder.image.partition(change.id)))
         }
-        return draft.result(outcomes)
+        return builder.result(outcomes)
     }
 
     /// C11: a change needs the exact leader, both epochs, and active members with their current broker epochs.

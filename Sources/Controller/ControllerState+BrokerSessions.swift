@@ -35,7 +35,7 @@ extension ControllerState {
     /// Fences a broker whose process is known to be dead, without waiting for its session to expire.
     ///
     /// Returns `nil` if that registration is already fenced or replaced.
-    package mutating func brokerGone(
+    package mutating func fenceDeadBroker(
         _ id: NodeID, epoch: BrokerEpoch
     ) -> ControllerResult<NodeID>? {
         guard let broker = image.brokers[id], broker.epoch == epoch else { return nil }
@@ -44,8 +44,8 @@ extension ControllerState {
     }
 
     private func fence(_ broker: BrokerRegistration) -> ControllerResult<NodeID> {
-        var draft = MetadataChangeBuilder(image: image, options: options, readiness: readiness)
-        draft.fence(broker)
-        return draft.result(broker.id)
+        var builder = MetadataChangeBuilder(image: image, options: options, readiness: readiness)
+        builder.fence(broker)
+        return builder.result(broker.id)
     }
 }

@@ -51,10 +51,10 @@ extension ControllerState {
                     ConfigChange(resource: resource, name: alteration.name, value: value))
             }
         }
-        var draft = MetadataChangeBuilder(image: image, options: options)
-        draft.change(configs: changes)
-        try check(draft.image, resource)
-        return draft.result(())
+        var builder = MetadataChangeBuilder(image: image, options: options)
+        builder.change(configs: changes)
+        try check(builder.image, resource)
+        return builder.result(())
     }
 
     /// C19: rejects a result of `alterConfigs` that takes a writable partition below `min.insync.replicas`.
@@ -119,7 +119,7 @@ extension ControllerState {
                 throw Failure(
                     .invalidConfig,
                     "\(definition.name) would be empty; it takes "
-                        + definition.values.configDescription)
+                        + definition.values.dynamicConfigDescription)
             }
             value = list.joined(separator: ",")
         }
@@ -196,8 +196,8 @@ extension MetadataChangeBuilder {
     /// Lowering `min.insync.replicas` can empty the ELR, whose members will lack what the smaller ISR commits (C8). The
     /// partition changes come first, so that the state is safe if later batches are lost.
     mutating func change(configs changes: [ConfigChange]) {
-        let decisive = changes.first { $0.name == Settings.all.minInSyncReplicas.name }
-        let affected = decisive.map { unsettledPartitions(under: $0.resource) } ?? []
+        let minISRChange = changes.first { $0.name == Settings.all.minInSyncReplicas.name }
+        let affected = minISRChange.map { unsettledPartitions(under: $0.resource) } ?? []
         var next = self
         next.append(changes.map { .config($0) })
 

@@ -50,22 +50,22 @@ extension ControllerState {
                 "a topic may have at most \(Settings.maxPartitions) partitions, not \(growth.partitions)"
             )
         }
-        var draft = MetadataChangeBuilder(image: image, options: options)
+        var builder = MetadataChangeBuilder(image: image, options: options)
         for (index, replicas) in try assignments(of: growth, topic).enumerated() {
-            draft.append(
+            builder.append(
                 .partition(
                     TopicPartition(topic: topic.id, partition: Int32(count + index)),
                     newPartition(
                         of: topic.name, in: image, on: replicas,
                         isExplicit: !growth.assignments.isEmpty)))
         }
-        guard draft.fits else {
+        guard builder.fits else {
             throw Failure(
                 .recordListTooLarge,
                 "\(growth.partitions - count) partitions with their replicas are too many to be created at "
                     + "once; add them in several steps")
         }
-        return draft.result(
+        return builder.result(
             GrownTopic(partitions: growth.partitions, created: growth.partitions - count))
     }
 

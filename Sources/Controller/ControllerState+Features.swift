@@ -55,18 +55,18 @@ extension ControllerState {
         guard Set(updates.map(\.name)).count == updates.count else {
             throw Failure(.invalidRequest, "a feature is listed twice; list it once")
         }
-        var draft = MetadataChangeBuilder(image: image, options: options)
+        var builder = MetadataChangeBuilder(image: image, options: options)
         for update in updates {
             let level = try checked(update, reported)
             if level != image.features[update.name] {
-                draft.append(.featureLevel(name: update.name, level: level))
+                builder.append(.featureLevel(name: update.name, level: level))
             }
         }
         let needed = MetadataFeatures.bytewisePrincipals
-        if let saltKey, image.featureLevel < needed, draft.image.featureLevel >= needed {
-            draft.append(.access(.saltKey(saltKey)))
+        if let saltKey, image.featureLevel < needed, builder.image.featureLevel >= needed {
+            builder.append(.access(.saltKey(saltKey)))
         }
-        return draft.result(Self.describe(draft.image, nodeLevels(reported)))
+        return builder.result(Self.describe(builder.image, nodeLevels(reported)))
     }
 
     /// Every feature with its level, in the speculative image.

@@ -11,17 +11,17 @@ extension ControllerState {
     package func repairInternalConfigs() -> ControllerResult<[String]>? {
         let topics = uncompactedInternalTopics
         guard !topics.isEmpty else { return nil }
-        var draft = MetadataChangeBuilder(image: image, options: options)
+        var builder = MetadataChangeBuilder(image: image, options: options)
         for topic in topics {
             for (name, value) in internalTopicConfigs.sorted(by: { $0.key < $1.key })
             where name == Settings.all.cleanupPolicy.name
                 || image.configs[.topic(topic)]?[name] == nil
             {
-                draft.append(
+                builder.append(
                     .config(ConfigChange(resource: .topic(topic), name: name, value: value)))
             }
         }
-        return draft.result(topics)
+        return builder.result(topics)
     }
 
     /// Starts adding replicas to internal partitions that have too few; returns `nil` if none can be added now.

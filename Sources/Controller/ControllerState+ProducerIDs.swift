@@ -29,9 +29,9 @@ extension ControllerState {
         guard !overflow else {
             throw Failure(.unknownServerError, "the producer ids are exhausted")
         }
-        var draft = MetadataChangeBuilder(image: image, options: options)
+        var builder = MetadataChangeBuilder(image: image, options: options)
         // C14: no block is issued twice, because the reply waits until this record is committed.
-        draft.append(.producerIDs(broker: id, epoch: epoch, next: next))
-        return draft.result(ProducerIDBlock(first: first, count: ProducerIDBlock.size))
+        builder.append(.producerIDs(broker: id, epoch: epoch, next: next))
+        return builder.result(ProducerIDBlock(first: first, count: ProducerIDBlock.size))
     }
 }

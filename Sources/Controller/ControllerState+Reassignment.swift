@@ -37,7 +37,7 @@ extension ControllerState {
     /// Starts or cancels reassignments, accepting or rejecting each independently.
     ///
     /// A reassignment then proceeds from the metadata alone, across controller failovers: new replicas catch up and
-    /// join the ISR, and `PartitionUpdate` removes the old ones when the last has joined.
+    /// join the ISR, and `PartitionLeaderElection` removes the old ones when the last has joined.
     /// - Parameter isBalancing: whether the load balancer, not an operator, requests the moves.
     package func reassign(
         _ requests: [ReassignmentRequest], isBalancing: Bool = false
@@ -47,17 +47,17 @@ extension ControllerState {
                 .invalidRequest,
                 "a request may reassign at most \(Settings.maxPartitions) partitions")
         }
-        var draft = MetadataChangeBuilder(image: image, options: options, readiness: readiness)
-        draft.maySplit = true
-        draft.reason = .reassigned
+        var builder = MetadataChangeBuilder(image: image, options: options, readiness: readiness)
+        builder.maySplit = true
+        builder.reason = .reassigned
         var outcomes: [ReassignmentOutcome] = []
         for request in requests {
             var outcome = ReassignmentOutcome(partition: request.partition)
             do throws(Failure) {
                 let id = try image.id(of: request.partition)
-                guard let state = draft.image.partition(id) else { continue }
-                try check(request, state, in: draft.image)
-                draft.reconcile(id) { update in
+                guard let state = builder.image.partition(id) else { continue }
+                try check(request, state, in: builder.image)
+                builder.reconcile(id) { update in
                     update.isPinned = isPinned(after: request, state)
                     guard request.pinning != .release else { return }
                     update.newTarget =
@@ -69,7 +69,7 @@ extension ControllerState {
             }
             outcomes.append(outcome)
         }
-        return draft.result(outcomes)
+        return builder.result(outcomes)
     }
 
     /// `nil` if the request does not change whether the partition is pinned.

@@ -102,8 +102,8 @@ extension ControllerState {
                 "another topic '\(topic.name)' exists now; restore the old one under another name"
                     + " with --as, or delete the new one first")
         }
-        var draft = MetadataChangeBuilder(image: image, options: options)
-        draft.append(.topic(id: topic.id, name: topic.name))
+        var builder = MetadataChangeBuilder(image: image, options: options)
+        builder.append(.topic(id: topic.id, name: topic.name))
         var configs = [
             Settings.all.cleanupPolicy.name: "delete", Settings.all.retentionBytes.name: "-1",
             Settings.all.retention.name: "-1",
@@ -114,12 +114,12 @@ extension ControllerState {
             configs[minimum.name] = minimum.write(options.node.minInSyncReplicas)
         }
         for (name, value) in configs.sorted(by: { $0.key < $1.key }) {
-            draft.append(
+            builder.append(
                 .config(
                     ConfigChange(resource: .topic(topic.name), name: name, value: value)))
         }
         if let next = unusedProducerIDs() {
-            draft.append(.producerIDs(broker: -1, epoch: .none, next: next))
+            builder.append(.producerIDs(broker: -1, epoch: .none, next: next))
         }
         var partitions: [RestoredTopic.Partition] = []
         let allBrokers = Array(Set(topic.copies.map(\.broker))).sorted()
@@ -127,7 +127,7 @@ extension ControllerState {
             let restored = RestoredPartition(copies[number] ?? [], partition: number)
             let replicas = restored?.replicas ?? allBrokers
             let isr = restored?.isr ?? allBrokers
-            draft.append(
+            builder.append(
                 .partition(
                     TopicPartition(topic: topic.id, partition: number),
                     PartitionState(
@@ -138,11 +138,11 @@ extension ControllerState {
                     number: number, leader: isr[0], replicas: replicas,
                     endOffset: restored?.endOffset ?? 0, isNew: restored == nil))
         }
-        guard draft.fits else {
+        guard builder.fits else {
             throw Failure(
                 .recordListTooLarge, "\(partitions.count) partitions are too many to be restored")
         }
-        return draft.result(RestoredTopic(name: topic.name, partitions: partitions))
+        return builder.result(RestoredTopic(name: topic.name, partitions: partitions))
     }
 
     /// Returns a next producer id that no restored log contains; `nil` if the current one is already safe.
@@ -184,8 +184,8 @@ extension ControllerState {
     private func restoreEpochs(
         of topic: TopicImage, _ copies: [Int32: [LostTopic.Copy]]
     ) throws(Failure) -> ControllerResult<RestoredTopic> {
-        var draft = MetadataChangeBuilder(image: image, options: options)
-        draft.maySplit = true
+        var builder = MetadataChangeBuilder(image: image, options: options)
+        builder.maySplit = true
         var partitions: [RestoredTopic.Partition] = []
         for (number, copies) in copies.sorted(by: { $0.key < $1.key }) {
             let id = TopicPartition(topic: topic.id, partition: number)
@@ -197,7 +197,7 @@ extension ControllerState {
             else { continue }
             let replicas =
                 state.replicas + restored.replicas.filter { !state.replicas.contains($0) }
-            draft.append(
+            builder.append(
                 .partitionChange(
                     PartitionChange(
                         id: id, replicas: replicas, isr: restored.isr, eligibleLeaderReplicas: [],
@@ -207,14 +207,14 @@ extension ControllerState {
                         }, leaderEpoch: max(restored.leaderEpoch, state.leaderEpoch.next),
                         electionReason: .restored)))
             // The new ISR may complete a reassignment, and nothing else would trigger that.
-            draft.reconcile(id) { $0.mayLeaderLackRecords = true }
-            let settled = draft.image.partition(id)
+            builder.reconcile(id) { $0.mayLeaderLackRecords = true }
+            let settled = builder.image.partition(id)
             partitions.append(
                 RestoredTopic.Partition(
                     number: number, leader: settled?.leader ?? restored.isr[0],
                     replicas: settled?.replicas ?? replicas, endOffset: restored.endOffset,
                     isNew: false))
         }
-        return draft.result(RestoredTopic(name: topic.name, partitions: partitions))
+        return builder.result(RestoredTopic(name: topic.name, partitions: partitions))
     }
 }

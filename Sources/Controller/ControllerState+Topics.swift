@@ -46,8 +46,8 @@ extension ControllerState {
         if let known = image.topic(named: topic.name) {
             if topic.request != nil, known.request == topic.request {
                 // A retry: the response to the first attempt was lost.
-                let draft = MetadataChangeBuilder(image: image, options: options)
-                return draft.result(
+                let builder = MetadataChangeBuilder(image: image, options: options)
+                return builder.result(
                     CreatedTopic(
                         id: known.id, name: known.name, partitions: known.partitions.count,
                         replicationFactor: known.partitions.first?.replicas.count ?? 0))
@@ -65,32 +65,32 @@ extension ControllerState {
         // C12: topics are their ids. The caller never chooses the id, or a late retry after a deletion could reuse it.
         var id = TopicID.random(using: &generator)
         while image.topics[id] != nil { id = TopicID.random(using: &generator) }
-        var draft = MetadataChangeBuilder(image: image, options: options)
-        draft.append(.topic(id: id, name: topic.name, request: topic.request, owner: topic.owner))
+        var builder = MetadataChangeBuilder(image: image, options: options)
+        builder.append(.topic(id: id, name: topic.name, request: topic.request, owner: topic.owner))
         var configs = topic.configs
         let minimum = Settings.all.minInSyncReplicas
         if configs[minimum.name] == nil {
             configs[minimum.name] = minimum.write(options.node.minInSyncReplicas)
         }
         for (name, value) in configs.sorted(by: { $0.key < $1.key }) {
-            draft.append(
+            builder.append(
                 .config(ConfigChange(resource: .topic(topic.name), name: name, value: value)))
         }
         for (number, replicas) in assignments.enumerated() {
-            draft.append(
+            builder.append(
                 .partition(
                     TopicPartition(topic: id, partition: Int32(number)),
                     newPartition(
-                        of: topic.name, in: draft.image, on: replicas,
+                        of: topic.name, in: builder.image, on: replicas,
                         isExplicit: !topic.assignments.isEmpty)))
         }
-        guard draft.fits else {
+        guard builder.fits else {
             throw Failure(
                 .recordListTooLarge,
                 "\(assignments.count) partitions with their replicas and configs are too many to be "
                     + "created at once; use fewer partitions or fewer replicas")
         }
-        return draft.result(
+        return builder.result(
             CreatedTopic(
                 id: id, name: topic.name, partitions: assignments.count,
                 replicationFactor: assignments.first?.count ?? 0))
@@ -136,9 +136,9 @@ extension ControllerState {
                 .unknownTopicOrPartition,
                 "there is no topic '\(name)'; list them with: millrace topic list")
         }
-        var draft = MetadataChangeBuilder(image: image, options: options)
-        draft.append(.removeTopic(id))
-        return draft.result(id)
+        var builder = MetadataChangeBuilder(image: image, options: options)
+        builder.append(.removeTopic(id))
+        return builder.result(id)
     }
 
     private mutating func place(_ topic: NewTopic) throws(Failure) -> [[NodeID]] {

@@ -28,7 +28,7 @@ package struct ControllerState: Sendable {
     var sessions: [NodeID: Session] = [:]
     var readiness = BrokerReadiness()
     var flushPolicyChanges = FlushPolicyChanges()
-    var logComparisons = LogComparisons()
+    var uncleanRecovery = UncleanRecovery()
     /// When preferred leaders were last elected automatically.
     var balancedAt: MonotonicTime
     package internal(set) var balance: LoadBalance
@@ -80,16 +80,16 @@ package struct ControllerState: Sendable {
     /// It records the initial metadata level of a new cluster, and completes any multi-batch change that the previous
     /// controller left unfinished.
     package func takeOver() -> ControllerResult<Void> {
-        var draft = MetadataChangeBuilder(image: image, options: options)
+        var builder = MetadataChangeBuilder(image: image, options: options)
         if image.features[MetadataFeatures.metadataVersion] == nil {
-            draft.append(
+            builder.append(
                 .featureLevel(
                     name: MetadataFeatures.metadataVersion, level: options.initialMetadataLevel))
         }
-        draft.maySplit = true
-        draft.reason = .brokerReturned
+        builder.maySplit = true
+        builder.reason = .brokerReturned
         let leaderless = image.unsettled.filter { image.partition($0)?.leader == nil }
-        for id in Set(leaderless).union(image.reassigned).sorted() { draft.reconcile(id) }
-        return draft.result(())
+        for id in Set(leaderless).union(image.reassigned).sorted() { builder.reconcile(id) }
+        return builder.result(())
     }
 }

@@ -67,15 +67,15 @@ struct MetadataChangeBuilder {
         maySplit = wasSplitAllowed
     }
 
-    /// Recomputes a partition's ISR, ELR and leader, and appends any change; see `PartitionUpdate`.
+    /// Recomputes a partition's ISR, ELR and leader, and appends any change; see `PartitionLeaderElection`.
     mutating func reconcile(
-        _ id: TopicPartition, _ adjust: (inout PartitionUpdate) -> Void = { _ in }
+        _ id: TopicPartition, _ adjust: (inout PartitionLeaderElection) -> Void = { _ in }
     ) {
         // Holding the topic here would force a copy of its partition list on the next change.
         guard let name = image.topics[id.topic]?.name, let state = image.partition(id) else {
             return
         }
-        var update = PartitionUpdate(
+        var update = PartitionLeaderElection(
             id: id, state: state,
             minInSyncReplicas: image.minInSyncReplicas(
                 topic: name, replicas: state.settledReplicas.count))
@@ -147,7 +147,7 @@ extension MetadataChangeBuilder {
     mutating func retire(
         _ broker: NodeID, because reason: ElectionReason,
         with record: (Offset) -> MetadataRecord,
-        _ adjust: (TopicPartition, inout PartitionUpdate) -> Void = { _, _ in }
+        _ adjust: (TopicPartition, inout PartitionLeaderElection) -> Void = { _, _ in }
     ) {
         leaving = broker
         self.reason = reason

@@ -283,11 +283,11 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
     }
 
     /// Fences a broker whose process is known to be dead.
-    func brokerGone(_ broker: NodeID, epoch: BrokerEpoch) {
+    func fenceDeadBroker(_ broker: NodeID, epoch: BrokerEpoch) {
         eventLoop.preconditionInEventLoop()
         guard let leadership, let log = log() else { return }
         leadership.state.advance(to: log.logEndOffset, epoch: leadership.epoch)
-        if let result = leadership.state.brokerGone(broker, epoch: epoch) {
+        if let result = leadership.state.fenceDeadBroker(broker, epoch: epoch) {
             perform(result) { _ in }
         }
     }

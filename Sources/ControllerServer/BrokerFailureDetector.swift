@@ -107,7 +107,7 @@ package final class BrokerFailureDetector: @unchecked Sendable {
                         metadata: ["broker": "\(broker)"])
                     lastFenced[broker] = SystemClock.now
                 }
-                controller.brokerGone(broker, epoch: epoch)
+                controller.fenceDeadBroker(broker, epoch: epoch)
             } else {
                 let next = attempt + 1
                 guard next < Self.probeDelays.count else { return }

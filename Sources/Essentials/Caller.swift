@@ -66,7 +66,7 @@ package struct Caller: Sendable {
 ///
 /// Principals are compared by their bytes (X9), so use this type as a key, and not `name`.
 package struct Principal: Sendable, Hashable, Comparable, CustomStringConvertible {
-    @Bytewise package var name: String
+    @BytewiseString package var name: String
 
     package init(name: String) {
         self.name = name

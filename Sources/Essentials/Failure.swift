@@ -50,12 +50,12 @@ package struct Failure: Error, Sendable, Equatable {
     ) {
         self.status = status
         self.code = code
-        self.message = Self.abridged(message)
+        self.message = Self.truncated(message)
         self.isUnprocessed = isUnprocessed
     }
 
     /// Leaves out the middle of a long message, which can only be long because it quotes untrusted input (X4).
-    private static func abridged(_ message: String) -> String {
+    private static func truncated(_ message: String) -> String {
         guard message.utf8.count > 4_096 else { return message }
         return String(decoding: message.utf8.prefix(3_000), as: UTF8.self) + " ... "
             + String(decoding: message.utf8.suffix(1_000), as: UTF8.self)

@@ -260,16 +260,16 @@ struct ClassicGroup: Sendable {
 
     /// Returns a member's JoinGroup response for the current generation.
     func joinResponse(_ id: String, skipsAssignment: Bool = false) -> ClassicJoinResponse {
-        let terms = protocolInfo
-        let isLeader = id == terms.leader
+        let info = protocolInfo
+        let isLeader = id == info.leader
         return ClassicJoinResponse(
-            member: id, generation: metadata.epoch, protocolType: terms.protocolType,
-            protocolName: terms.protocolName, leader: terms.leader,
+            member: id, generation: metadata.epoch, protocolType: info.protocolType,
+            protocolName: info.protocolName, leader: info.leader,
             members: isLeader
                 ? members.sorted { $0.key < $1.key }.map { id, member in
                     ClassicJoinResponse.Member(
                         id: id, instance: member.instance,
-                        metadata: member.metadata(for: terms.protocolName))
+                        metadata: member.metadata(for: info.protocolName))
                 } : [],
             skipsAssignment: isLeader && skipsAssignment)
     }

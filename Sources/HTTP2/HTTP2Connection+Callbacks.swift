@@ -58,7 +58,7 @@ extension HTTP2Connection {
             hasPeerSettings = true
             delegate?.connectionCapacityChanged(self)
         case NGHTTP2_GOAWAY:
-            if intake == .open { intake = .closing }
+            if streamAdmission == .open { streamAdmission = .closing }
             delegate?.connectionCapacityChanged(self)
         case NGHTTP2_PING where header.flags & flags(NGHTTP2_FLAG_ACK) != 0:
             let data = frame.pointee.ping.opaque_data

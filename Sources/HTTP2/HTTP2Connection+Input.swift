@@ -15,7 +15,7 @@ extension HTTP2Connection {
     /// The client connection preface (RFC 9113, 3.4).
     package static let clientPreface = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)
     /// The number of frames that one connection handles before it yields the event loop.
-    private static let framesPerTurn = 256
+    private static let maxFramesPerIteration = 256
 
     /// Handles input from the channel, or appends it to the postponed input.
     func take(_ buffer: ByteBuffer) {
@@ -74,7 +74,7 @@ extension HTTP2Connection {
         return false
     }
 
-    /// Validates and handles a client's frames, up to `framesPerTurn`.
+    /// Validates and handles a client's frames, up to `maxFramesPerIteration`.
     ///
     /// - Returns: the number of bytes consumed; -1 after a fatal error.
     private func validateAndHandle(_ bytes: UnsafeRawBufferPointer) -> Int {
@@ -115,7 +115,9 @@ extension HTTP2Connection {
                 refuse(code, reason)
             }
             frameCount += 1
-            if isEnded || isRefused || !isIntact || frameCount == Self.framesPerTurn { break }
+            if isEnded || isRefused || !isIntact || frameCount == Self.maxFramesPerIteration {
+                break
+            }
         }
         if !isRefused { handle(upTo: index) }
         return isIntact ? index : -1

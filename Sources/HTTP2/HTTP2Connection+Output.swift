@@ -8,7 +8,7 @@ extension HTTP2Connection {
     /// The size at which `output` is written to the channel.
     private static let outputLimit = 64 << 10
     /// The bytes that one connection writes before it yields the event loop.
-    private static let turnLimit = 1 << 20
+    private static let maxBytesPerIteration = 1 << 20
 
     /// Sends what is queued, at the end of this read cycle or event-loop tick.
     func setNeedsDrain() {
@@ -38,8 +38,8 @@ extension HTTP2Connection {
                 written += fill(session, context)
                 guard written > before else { break }
                 context.flush()
-            } while !isEnded && context.channel.isWritable && written < Self.turnLimit
-            if written >= Self.turnLimit { scheduleDrain(afterOthers: true) }
+            } while !isEnded && context.channel.isWritable && written < Self.maxBytesPerIteration
+            if written >= Self.maxBytesPerIteration { scheduleDrain(afterOthers: true) }
         }
         guard let session = self.session else { return }
         if nghttp2_session_want_read(session) == 0 && nghttp2_session_want_write(session) == 0 {
@@ -93,7 +93,7 @@ extension HTTP2Connection {
         _ stream: HTTP2Stream, header: UnsafePointer<UInt8>, length: Int
     ) -> nghttp2_error? {
         guard let context, !isEnded else { return NGHTTP2_ERR_CALLBACK_FAILURE }
-        guard context.channel.isWritable, unflushedBytes < Self.turnLimit else {
+        guard context.channel.isWritable, unflushedBytes < Self.maxBytesPerIteration else {
             return NGHTTP2_ERR_WOULDBLOCK
         }
         append(UnsafeRawBufferPointer(start: header, count: FrameHeader.size))

@@ -80,7 +80,7 @@ extension HTTP2Connection {
     package func shutDownGracefully() {
         eventLoop.preconditionInEventLoop()
         guard !isDraining else { return }
-        intake = .closing
+        streamAdmission = .closing
         guard let session else {
             close()
             return
@@ -100,8 +100,8 @@ extension HTTP2Connection {
     }
 
     func sendFinalGoAway() {
-        guard let session, intake != .closed else { return }
-        intake = .closed
+        guard let session, streamAdmission != .closed else { return }
+        streamAdmission = .closed
         nghttp2_submit_goaway(
             session, flags(NGHTTP2_FLAG_NONE), nghttp2_session_get_last_proc_stream_id(session),
             NGHTTP2_NO_ERROR.rawValue, nil, 0)

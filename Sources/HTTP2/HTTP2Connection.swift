@@ -63,7 +63,7 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     /// Whether new streams are accepted.
-    enum Intake {
+    enum StreamAdmission {
         case open
         /// A GOAWAY was sent or received, but this end has not sent its final one.
         case closing
@@ -77,7 +77,7 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
     package var delegate: (any HTTP2ConnectionDelegate)?
 
     private var lifecycle = Lifecycle.waiting
-    var intake = Intake.open
+    var streamAdmission = StreamAdmission.open
     private(set) var context: ChannelHandlerContext?
     /// How many calls into nghttp2 that may call back are on the stack.
     private(set) var depth = 0
@@ -226,7 +226,7 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     /// Whether no new streams are accepted, after a GOAWAY in either direction or the end of the connection.
-    package var isDraining: Bool { intake != .open || isEnded }
+    package var isDraining: Bool { streamAdmission != .open || isEnded }
 
     private func start() {
         guard case .waiting = lifecycle else { return }

@@ -75,20 +75,20 @@ package struct AuthenticationBudget: Sendable {
         let ahead = waiters[..<(index ?? waiters.count)].count { $0.payer == payer }
         // An attempt whose failure would cause no debt delays no other. If it queued, steady arrivals would keep the
         // queue full.
-        let isTurn = debt + (ahead == 0 ? .zero : Self.maxCharge) <= .zero
+        let mayProceed = debt + (ahead == 0 ? .zero : Self.maxCharge) <= .zero
         let delay = min(max(debt, .zero), .seconds(1)) + Self.spacing * ahead + .milliseconds(1)
         var failure = Failure(
             status: .resourceExhausted, code: .throttlingQuotaExceeded,
             "too many authentication attempts from this address have failed; check the password or token, and "
                 + "try again in a moment", isUnprocessed: true)
-        if let index, !isTurn, now - waiters[index].since < Self.maxWait {
+        if let index, !mayProceed, now - waiters[index].since < Self.maxWait {
             waiters[index].due = now + delay
         } else if let index {
             waiters.remove(at: index)
-            if isTurn { return }
+            if mayProceed { return }
             throw failure
         } else {
-            if isTurn { return }
+            if mayProceed { return }
             let host = caller.host
             guard waiters.count < Self.maxWaiters,
                 waiters.count(where: { $0.host == host }) < Self.maxWaitersOfHost

@@ -45,7 +45,7 @@ extension KafkaRoutes {
             guard !call.isOnConnectionLoop else { return }
             exchange.eventLoop.execute {
                 // An expected race: the client has disconnected just before the hook was set.
-                if exchange.ending != nil { exchange.onOutcome.withLock { $0.take() }?(nil) }
+                if exchange.outcome != nil { exchange.onOutcome.withLock { $0.take() }?(nil) }
             }
         }
     }
@@ -55,7 +55,7 @@ extension AuditedAPI {
     fileprivate static func record(erased request: Any, _ response: Any?, in audit: ChangeAudit) {
         guard let request = request as? Request else { return }
         var audit = audit
-        if response == nil { audit.failure = ChangeAudit.abandoned }
+        if response == nil { audit.failure = ChangeAudit.clientDisconnected }
         record(request, response as? Response, in: audit)
     }
 }
@@ -63,16 +63,16 @@ extension AuditedAPI {
 /// The distinct errors in a response, by the name of the resource that they are about.
 private func errorsByName<Results: Sequence>(
     _ results: Results?, _ each: (Results.Element) -> (String, [ErrorCode?])
-) -> [Bytewise: [ErrorCode?]] {
+) -> [BytewiseString: [ErrorCode?]] {
     Dictionary(
-        results?.map(each).map { (Bytewise(wrappedValue: $0), $1) } ?? [],
+        results?.map(each).map { (BytewiseString(wrappedValue: $0), $1) } ?? [],
         uniquingKeysWith: { Array(Set($0 + $1)) }
     ).mapValues { Array(Set($0)) }
 }
 
-extension [Bytewise: [ErrorCode?]] {
-    fileprivate func of(_ name: String, or general: ErrorCode? = nil) -> [ErrorCode?] {
-        general.map { [$0] } ?? self[Bytewise(wrappedValue: name)] ?? []
+extension [BytewiseString: [ErrorCode?]] {
+    fileprivate func codes(_ name: String, topLevel general: ErrorCode? = nil) -> [ErrorCode?] {
+        general.map { [$0] } ?? self[BytewiseString(wrappedValue: name)] ?? []
     }
 }
 
@@ -87,15 +87,15 @@ extension Kafka.CreateTopics: AuditedAPI {
     static func record(_ request: Request, _ response: Response?, in audit: ChangeAudit) {
         let errors = errorsByName(response?.topics) { ($0.name, [$0.error]) }
         for topic in request.topics where !request.validateOnly {
-            let shape =
+            let layout =
                 topic.assignments.isEmpty
                 ? "partitions=\(topic.partitionCount) replicas=\(topic.replicationFactor)"
                 : "assignments=\(topic.assignments.map(\.brokerIDs))"
             audit.record(
                 ChangeAudit.topic(topic.name),
-                ([shape] + topic.configs.map { ChangeAudit.config($0.name, $0.value) }).joined(
+                ([layout] + topic.configs.map { ChangeAudit.config($0.name, $0.value) }).joined(
                     separator: " "),
-                errors: errors.of(topic.name))
+                errors: errors.codes(topic.name))
         }
     }
 }
@@ -120,7 +120,7 @@ extension Kafka.CreatePartitions: AuditedAPI {
         for topic in request.topics where !request.validateOnly {
             audit.record(
                 ChangeAudit.topic(topic.name), "partitions=\(topic.partitionCount)",
-                errors: errors.of(topic.name))
+                errors: errors.codes(topic.name))
         }
     }
 }
@@ -133,7 +133,7 @@ extension Kafka.DeleteRecords: AuditedAPI {
                 ChangeAudit.topic(topic.name),
                 topic.partitions.map { "partition \($0.partition) before \($0.offset)" }.joined(
                     separator: ", "),
-                errors: errors.of(topic.name))
+                errors: errors.codes(topic.name))
         }
     }
 }
@@ -147,7 +147,8 @@ extension Kafka.AlterPartitionReassignments: AuditedAPI {
                 topic.partitions.map { move in
                     "partition \(move.partition) "
                         + (move.replicas.map { "to \($0)" } ?? "cancelled")
-                }.joined(separator: ", "), errors: errors.of(topic.name, or: response?.error))
+                }.joined(separator: ", "),
+                errors: errors.codes(topic.name, topLevel: response?.error))
         }
     }
 }
@@ -159,8 +160,8 @@ extension Kafka.AlterReplicaLogDirs: AuditedAPI {
             for topic in directory.topics where !topic.partitions.isEmpty {
                 audit.record(
                     ChangeAudit.topic(topic.name),
-                    "partitions \(topic.partitions) to \(directory.path.shortened)",
-                    errors: errors.of(topic.name))
+                    "partitions \(topic.partitions) to \(directory.path.truncated)",
+                    errors: errors.codes(topic.name))
             }
         }
     }
@@ -191,7 +192,7 @@ private func configResource(_ type: Int8, _ name: String) -> String {
     switch type {
     case AccessResource.Kind.topic.rawValue: ChangeAudit.topic(name)
     case KafkaAdmin.groupType: ChangeAudit.group(name)
-    default: name.isEmpty ? "cluster" : "broker:" + name.shortened
+    default: name.isEmpty ? "cluster" : "broker:" + name.truncated
     }
 }
 
@@ -207,7 +208,7 @@ extension Kafka.AlterConfigs: AuditedAPI {
                 "replace all with: "
                     + resource.configs.map { ChangeAudit.config($0.name, $0.value) }.joined(
                         separator: ", "),
-                errors: errors.of(name))
+                errors: errors.codes(name))
         }
     }
 }
@@ -224,7 +225,7 @@ extension Kafka.IncrementalAlterConfigs: AuditedAPI {
                 name,
                 resource.configs.map {
                     verbs[$0.configOperation, default: ""] + ChangeAudit.config($0.name, $0.value)
-                }.joined(separator: ", "), errors: errors.of(name))
+                }.joined(separator: ", "), errors: errors.codes(name))
         }
     }
 }
@@ -234,8 +235,8 @@ extension Kafka.UpdateFeatures: AuditedAPI {
         let errors = errorsByName(response?.results) { ($0.feature, [$0.error]) }
         for update in request.featureUpdates where !request.validateOnly {
             audit.record(
-                "cluster", "\(update.feature.shortened)=\(update.maxVersionLevel)",
-                errors: errors.of(update.feature, or: response?.error))
+                "cluster", "\(update.feature.truncated)=\(update.maxVersionLevel)",
+                errors: errors.codes(update.feature, topLevel: response?.error))
         }
     }
 }
@@ -252,7 +253,7 @@ extension Kafka.DeleteGroups: AuditedAPI {
     static func record(_ request: Request, _ response: Response?, in audit: ChangeAudit) {
         let errors = errorsByName(response?.results) { ($0.groupID, [$0.error]) }
         for group in request.groupIDs {
-            audit.record(ChangeAudit.group(group), errors: errors.of(group))
+            audit.record(ChangeAudit.group(group), errors: errors.codes(group))
         }
     }
 }
@@ -264,7 +265,7 @@ extension Kafka.OffsetDelete: AuditedAPI {
             audit.record(
                 ChangeAudit.group(request.groupID),
                 "\(ChangeAudit.topic(topic.name)) partitions \(topic.partitions.map(\.partition))",
-                errors: errors.of(topic.name, or: response?.error))
+                errors: errors.codes(topic.name, topLevel: response?.error))
         }
     }
 }
@@ -273,18 +274,20 @@ extension Kafka.OffsetDelete: AuditedAPI {
 
 /// Records the addition or deletion of an ACL, in the format of `AccessChange`.
 private func recordACL(
-    exists: Bool, _ acl: Kafka.CreateAcls.Request.Rule, error: ErrorCode?, in audit: ChangeAudit
+    isCreation: Bool, _ acl: Kafka.CreateAcls.Request.Rule, error: ErrorCode?, in audit: ChangeAudit
 ) {
-    guard let rule = try? ACL(acl) else { return audit.record("cluster", errors: [error]) }
+    guard let binding = try? ACL(acl) else { return audit.record("cluster", errors: [error]) }
     audit.record(
-        rule.scope.resource.auditName, AccessChange.rule(rule, exists: exists).description,
+        binding.scope.resource.auditName,
+        AccessChange.rule(binding, exists: isCreation).description,
         errors: [error])
 }
 
 extension Kafka.CreateAcls: AuditedAPI {
     static func record(_ request: Request, _ response: Response?, in audit: ChangeAudit) {
         for (index, acl) in request.rules.enumerated() {
-            recordACL(exists: true, acl, error: response?.results.result(index)?.error, in: audit)
+            recordACL(
+                isCreation: true, acl, error: response?.results.result(index)?.error, in: audit)
         }
     }
 }
@@ -302,7 +305,7 @@ extension Kafka.DeleteAcls: AuditedAPI {
                     resourcePatternType: match.patternType, principal: match.principal,
                     host: match.host, operation: match.operation,
                     permissionType: match.permissionType)
-                recordACL(exists: false, acl, error: match.error, in: audit)
+                recordACL(isCreation: false, acl, error: match.error, in: audit)
             }
         }
     }
@@ -317,8 +320,8 @@ extension Kafka.AlterUserScramCredentials: AuditedAPI {
         for (user, mechanism, what) in changes {
             let name = ScramMechanism(rawValue: mechanism)?.name ?? "an unknown mechanism"
             audit.record(
-                ChangeAudit.user(user), "user \(user.shortened) has \(what) password for \(name)",
-                errors: errors.of(user))
+                ChangeAudit.user(user), "user \(user.truncated) has \(what) password for \(name)",
+                errors: errors.codes(user))
         }
     }
 }

@@ -120,7 +120,7 @@ final class KafkaAuthentication {
         if let error {
             audit.authenticationFailed(
                 caller, by: "none",
-                "SaslHandshake for '\(mechanism.shortened)' has failed: \(error.name)")
+                "SaslHandshake for '\(mechanism.truncated)' has failed: \(error.name)")
         }
         phase = error == nil ? .chosen(mechanism: mechanism) : .failed
         return .init(error: error, mechanisms: offered)

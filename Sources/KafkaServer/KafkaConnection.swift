@@ -36,7 +36,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
 
     let authentication: KafkaAuthentication
     var caller: Caller { authentication.caller }
-    var usage: ClientUsage { handler.security.usage }
+    var usage: ClientQuotaManager { handler.security.usage }
     let eventLoop: any EventLoop
     let meter: CallMeter
     var log: CallLog { handler.log }
@@ -206,7 +206,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         isAdvancing = true
         var hasWritten = false
         while lifecycle != .ended {
-            if let first = exchanges.first, let ending = first.ending {
+            if let first = exchanges.first, let ending = first.outcome {
                 exchanges.removeFirst()
                 startedCount -= 1
                 hasWritten = true
@@ -252,11 +252,11 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         if startedCount == 0 { return true }
         let last = exchanges[startedCount - 1]
         // Requests behind one that closes the connection must have no effect.
-        if case .disconnect? = last.ending { return false }
+        if case .disconnect? = last.outcome { return false }
         return exchanges[startedCount].isPipelined && last.isPipelined && !last.blocksPipeline
     }
 
-    private func finish(_ exchange: KafkaExchange, _ ending: KafkaExchange.Ending) {
+    private func finish(_ exchange: KafkaExchange, _ ending: KafkaExchange.Outcome) {
         release(exchange)
         checkAuthentication()
         switch ending {

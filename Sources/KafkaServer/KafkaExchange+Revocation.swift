@@ -8,7 +8,8 @@ import NodeCore
 extension KafkaExchange {
     func checkRevocation() {
         onRevocationCheck?()
-        guard ending == nil, !isDenialPending, let failure = grants?.revocation(isResponding: false)
+        guard outcome == nil, !isDenialPending,
+            let failure = grants?.revocation(isResponding: false)
         else { return }
         let onCancel = onCancel
         end(.disconnect(reason: failure.message))
@@ -24,7 +25,7 @@ extension KafkaCall {
         let call = forService(completion: completion)
         // The call of a large request lives on another event loop than its exchange.
         exchange.eventLoop.runNow { [exchange] in
-            guard exchange.ending == nil else { return }
+            guard exchange.outcome == nil else { return }
             exchange.onRevocationCheck = { [unowned exchange] in
                 guard !exchange.isDenialPending, let grants = exchange.grants,
                     let denial = grants.revocation(isResponding: false),

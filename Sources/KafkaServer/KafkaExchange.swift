@@ -15,7 +15,7 @@ import Telemetry
 ///
 /// `@unchecked Sendable`: confined to its connection's event loop.
 final class KafkaExchange: @unchecked Sendable {
-    enum Ending {
+    enum Outcome {
         /// - Parameter owners: memory reservations, held until the bytes are written to the socket.
         case response([ByteBuffer], owners: [MemoryBudget.Reservation])
         /// The client expects no response.
@@ -27,7 +27,7 @@ final class KafkaExchange: @unchecked Sendable {
     private enum Phase {
         case waiting
         case open
-        case ended(Ending)
+        case ended(Outcome)
     }
 
     let header: KafkaRequestHeader
@@ -120,7 +120,7 @@ final class KafkaExchange: @unchecked Sendable {
     ///
     /// - Returns: `false` if there is no memory, and the connection has to be closed.
     func charge(_ bytes: Int) -> Bool {
-        guard ending == nil, connection.memory.charge(bytes) else { return false }
+        guard outcome == nil, connection.memory.charge(bytes) else { return false }
         chargedBytes += bytes
         return true
     }
@@ -136,8 +136,8 @@ final class KafkaExchange: @unchecked Sendable {
         if case .waiting = phase { false } else { true }
     }
 
-    var ending: Ending? {
-        if case .ended(let ending) = phase { ending } else { nil }
+    var outcome: Outcome? {
+        if case .ended(let outcome) = phase { outcome } else { nil }
     }
 
     func begin() {
@@ -147,7 +147,7 @@ final class KafkaExchange: @unchecked Sendable {
             return end(.disconnect(reason: reason))
         }
         guard let route, route.versions.contains(header.version) else {
-            return end(KafkaVersions.rejection(of: header, route: route))
+            return end(KafkaApiVersions.rejection(of: header, route: route))
         }
         // Requests without a quota need no grants, so that a client can replace an expired credential.
         if quota != nil { grants = authentication.makeGrants(for: caller) }
@@ -162,12 +162,12 @@ final class KafkaExchange: @unchecked Sendable {
         body = ByteBuffer()
     }
 
-    func end(_ ending: Ending) {
+    func end(_ outcome: Outcome) {
         eventLoop.preconditionInEventLoop()
         guard case .open = phase else { return }
-        phase = .ended(ending)
+        phase = .ended(outcome)
         // X7: no response after a revocation. The grants are checked again just before it is queued.
-        if case .response = ending, let failure = grants?.revocation(isResponding: true) {
+        if case .response = outcome, let failure = grants?.revocation(isResponding: true) {
             phase = .ended(.disconnect(reason: failure.message))
         }
         onCancel = nil
@@ -180,7 +180,7 @@ final class KafkaExchange: @unchecked Sendable {
     private func measure() {
         let time = (eventLoop.now - startTime).nanoseconds - idleTime.nanoseconds
         connection.meter.recordCompletion(route?.number ?? 0, nanoseconds: time)
-        if case .disconnect? = ending {
+        if case .disconnect? = outcome {
             connection.meter.recordError(route?.number ?? 0, "hang_up")
         }
         // These requests wait for other group members, so they are not logged as slow.
@@ -247,9 +247,9 @@ struct KafkaCall<API: KafkaAPI>: Sendable {
     /// Closes the connection after the responses to earlier requests.
     func disconnect(reason: String) { end(.disconnect(reason: reason)) }
 
-    private func end(_ ending: KafkaExchange.Ending) {
-        guard !exchange.eventLoop.inEventLoop else { return exchange.end(ending) }
-        exchange.eventLoop.execute { exchange.end(ending) }
+    private func end(_ outcome: KafkaExchange.Outcome) {
+        guard !exchange.eventLoop.inEventLoop else { return exchange.end(outcome) }
+        exchange.eventLoop.execute { exchange.end(outcome) }
     }
 
     /// Calls `body` on `eventLoop` if the client disconnects before there is a response.
@@ -260,7 +260,7 @@ struct KafkaCall<API: KafkaAPI>: Sendable {
         }
         exchange.eventLoop.execute { [exchange, eventLoop] in
             // An expected race: the client has disconnected while the handler started.
-            guard exchange.ending == nil else { return eventLoop.execute(body) }
+            guard exchange.outcome == nil else { return eventLoop.execute(body) }
             exchange.onCancel = { eventLoop.execute(body) }
         }
     }

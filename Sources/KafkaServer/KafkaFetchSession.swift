@@ -39,7 +39,7 @@ final class KafkaFetchSession: @unchecked Sendable {
     private var lastReadOrder = 0
     /// The bytes reserved in the `fetchSessions` pool; `nil` if it is full, so no state outlives the request.
     private var heldBytes: Int? = 0
-    private var alarm: NIODeadline?
+    private var scheduledWakeup: NIODeadline?
 
     /// Called when a partition becomes due, or at the time set by `wake(at:)`.
     var onWake: (() -> Void)?
@@ -220,11 +220,11 @@ final class KafkaFetchSession: @unchecked Sendable {
 
     /// Calls `onWake` at `time` or earlier; timers are never cancelled, because that searches all of the loop's tasks.
     func wake(at time: NIODeadline) {
-        if let alarm, alarm <= time { return }
-        alarm = time
+        if let scheduledWakeup, scheduledWakeup <= time { return }
+        scheduledWakeup = time
         eventLoop.scheduleTask(deadline: time) { [weak self] in
-            guard let self, self.alarm == time else { return }
-            self.alarm = nil
+            guard let self, self.scheduledWakeup == time else { return }
+            self.scheduledWakeup = nil
             self.onWake?()
         }
     }

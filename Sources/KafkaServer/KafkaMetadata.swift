@@ -13,7 +13,7 @@ struct KafkaMetadata: Sendable {
 
     let service: MetadataService
     /// `nil` if automatic topic creation is disabled.
-    let topics: KafkaTopics?
+    let topics: KafkaTopicCreation?
 
     /// How long a request for all topics waits for a starting broker to be unfenced.
     private static let unfenceTimeout = Duration.seconds(3)

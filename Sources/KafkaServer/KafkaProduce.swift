@@ -28,7 +28,7 @@ struct KafkaProduce: Sendable {
         }
         // X4: the id is authorized for each partition, so bound its length. An overlong id stays invalid.
         let options = AppendOptions(
-            transactionalID: request.transactionalID?.shortened, addsPartition: call.version >= 12)
+            transactionalID: request.transactionalID?.truncated, addsPartition: call.version >= 12)
         let requests = request.topics.flatMap { topic in
             topic.partitions.map { partition in
                 ProduceRequest(

@@ -32,7 +32,7 @@ package struct KafkaRoutes: Sendable {
     ) {
         let metadata = services.metadata.metadata
         let admin = KafkaAdmin(services: services, spread: spread, configuration: configuration)
-        let topics = KafkaTopics(metadata: metadata, admin: admin)
+        let topics = KafkaTopicCreation(metadata: metadata, admin: admin)
         self.init(handlers: [
             admin, topics,
             KafkaMetadata(
@@ -40,13 +40,13 @@ package struct KafkaRoutes: Sendable {
                 topics: configuration.createsTopicsAutomatically ? topics : nil),
             KafkaProduce(partitions: services.partitions),
             KafkaFetch.Handler(partitions: services.partitions),
-            KafkaOffsets(partitions: services.partitions),
-            KafkaCoordinators(groups: services.groups, transactions: services.transactions),
+            KafkaListOffsets(partitions: services.partitions),
+            KafkaFindCoordinator(groups: services.groups, transactions: services.transactions),
             KafkaGroups(groups: services.groups, transactions: services.transactions),
             KafkaTransactions(transactions: services.transactions, partitions: services.partitions),
             KafkaShareGroups(service: services.shareGroups),
             KafkaAuthentication.Handler(),
-            KafkaVersions(image: { metadata.current }),
+            KafkaApiVersions(image: { metadata.current }),
         ])
         let missing = KafkaAPITable.entries.filter { routes[$0.key] == nil }.map(\.name)
         invariant(missing.isEmpty, "no handler was created for \(missing)")

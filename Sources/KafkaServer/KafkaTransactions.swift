@@ -21,7 +21,7 @@ struct KafkaTransactions: Sendable {
         _ request: Kafka.AddOffsetsToTxn.Request, for call: KafkaCall<Kafka.AddOffsetsToTxn>
     ) {
         let serviceCall: ServiceCall<TransactionResponse> = call.forService { result in
-            call.respond(.init(error: result.code(knowsFencing: call.version >= 2)))
+            call.respond(.init(error: result.code(supportsProducerFenced: call.version >= 2)))
         }
         transactions.add(
             group: request.groupID,
@@ -38,7 +38,7 @@ struct KafkaTransactions: Sendable {
             let producer = try? result.get()
             call.respond(
                 .init(
-                    error: result.code(knowsFencing: call.version >= 4),
+                    error: result.code(supportsProducerFenced: call.version >= 4),
                     producerID: producer?.id ?? -1,
                     producerEpoch: producer?.epoch ?? -1))
         }
@@ -101,7 +101,7 @@ struct KafkaTransactions: Sendable {
         transactions.perform(
             .add(added, by: ProducerEpoch(id: request.producerID, epoch: request.producerEpoch)),
             for: request.transactionalID,
-            call.forService { respond($0.code(knowsFencing: call.version >= 2)) })
+            call.forService { respond($0.code(supportsProducerFenced: call.version >= 2)) })
     }
 
     func endTxn(_ request: Kafka.EndTxn.Request, for call: KafkaCall<Kafka.EndTxn>) {
@@ -109,7 +109,8 @@ struct KafkaTransactions: Sendable {
             let next = try? result.get().producer
             call.respond(
                 .init(
-                    error: result.code(knowsFencing: call.version >= 2), producerID: next?.id ?? -1,
+                    error: result.code(supportsProducerFenced: call.version >= 2),
+                    producerID: next?.id ?? -1,
                     producerEpoch: next?.epoch ?? -1))
         }
         let (id, producer) = (
@@ -250,9 +251,9 @@ extension Result where Failure == Essentials.Failure {
     /// The error code for transaction APIs; `nil` for success.
     ///
     /// - Parameter knowsFencing: whether the request's version supports `PRODUCER_FENCED`.
-    fileprivate func code(knowsFencing: Bool = true) -> ErrorCode? {
+    fileprivate func code(supportsProducerFenced: Bool = true) -> ErrorCode? {
         guard case .failure(let error) = self else { return nil }
-        return error.code == .producerFenced && !knowsFencing
+        return error.code == .producerFenced && !supportsProducerFenced
             ? .invalidProducerEpoch : error.groupCode
     }
 }

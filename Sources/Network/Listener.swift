@@ -10,9 +10,9 @@ package final class Listener: Sendable {
     /// The bound port, which the system chooses if 0 was requested.
     package let port: Int
     private let channel: any Channel
-    private let connections: OpenConnections
+    private let connections: ConnectionLimiter
 
-    private init(channel: any Channel, port: Int, connections: OpenConnections) {
+    private init(channel: any Channel, port: Int, connections: ConnectionLimiter) {
         self.channel = channel
         self.port = port
         self.connections = connections
@@ -33,7 +33,7 @@ package final class Listener: Sendable {
         limits: PortLimits = PortLimits(), memory: MemoryBudget = MemoryBudget(),
         group: any EventLoopGroup, logger: Logger
     ) async throws -> Listener {
-        let connections = try OpenConnections(limits, logger: logger)
+        let connections = try ConnectionLimiter(limits, logger: logger)
         let detector = ProtocolDetector(handlers: handlers)
         let channel = try await ServerBootstrap(group: group)
             .serverChannelOption(.backlog, value: 1024)

@@ -62,7 +62,7 @@ extension MemoryBudget {
         fileprivate func fire(_ share: Reservation) { body.withLock { $0.take() }?(share) }
     }
 
-    package enum Taken: Sendable {
+    package enum ReservationResult: Sendable {
         case share(Reservation)
         case waits(Waiter)
     }
@@ -78,7 +78,7 @@ extension MemoryBudget {
     package func take(
         _ bytes: Int, for owner: ObjectIdentifier,
         orLater body: @escaping @Sendable (Reservation) -> Void
-    ) -> Taken {
+    ) -> ReservationResult {
         update { ledger in
             let account = ledger.account(of: owner, in: self)
             if let share = ledger.grantInTurn(bytes, to: account) { return .share(share) }
@@ -117,7 +117,7 @@ extension MemoryBudget {
 
 extension MemoryAccount {
     /// Charges an existing response until the result is released.
-    package func share(ofResponse bytes: Int) -> MemoryBudget.Reservation {
+    package func forceReserve(response bytes: Int) -> MemoryBudget.Reservation {
         take(bytes, from: .responses)
         return MemoryBudget.Reservation(bytes, of: self)
     }

@@ -24,7 +24,7 @@ package final class MemoryBudget: Sendable {
     /// A connection or a request is stalled if it has made no progress for this long.
     package static let stallTime = Duration.seconds(3)
     /// A request makes progress by transferring its size divided by this, so each arrives within 30 seconds.
-    package static let progressDivisor = 10
+    package static let minProgressDivisor = 10
 
     package let limits: MemoryLimits
     private let clock: @Sendable () -> MonotonicTime

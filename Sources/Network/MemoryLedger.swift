@@ -182,7 +182,7 @@ struct MemoryLedger {
         var holding = account[pool]
         holding.movedBytes += bytes
         // Announcing a request costs nothing, so a client must transfer a fraction of what it holds.
-        let part = pool == .responses ? 0 : holding.bytes / MemoryBudget.progressDivisor
+        let part = pool == .responses ? 0 : holding.bytes / MemoryBudget.minProgressDivisor
         if holding.movedBytes >= min(holding.bytes, max(Self.progressBytes, part)) {
             (holding.progressTime, holding.movedBytes) = (now, 0)
         }

@@ -10,7 +10,7 @@ package final class TLSContext: Sendable {
     package enum Role: Sendable {
         /// - Parameter protocol: the ALPN name of the application protocol (RFC 7301).
         case client(protocol: String)
-        case server(asksForCertificate: Bool, requiresCertificate: Bool)
+        case server(requestsCertificate: Bool, requiresCertificate: Bool)
     }
 
     private struct Loaded {
@@ -154,11 +154,11 @@ package final class TLSContext: Sendable {
             configuration.trustRoots = caCertificates.map { .certificates($0) } ?? .default
             // `HandshakeObserver` checks the name: NIOSSL would also accept a certificate for the resolved address.
             configuration.certificateVerification = .noHostnameVerification
-        case .server(let asks, let requires):
+        case .server(let requests, let requires):
             configuration.applicationProtocols = ["h2", "http/1.1"]
             configuration.trustRoots = .certificates(caCertificates ?? [])
             configuration.certificateVerification =
-                requires ? .noHostnameVerification : asks ? .optionalVerification : .none
+                requires ? .noHostnameVerification : requests ? .optionalVerification : .none
         }
         // A chain needs all of its certificates. During a rotation the CA file also holds the old CA, so its newest counts.
         let times = [caCertificates?.map(\.notValidAfter).max(), chain?.map(\.notValidAfter).min()]

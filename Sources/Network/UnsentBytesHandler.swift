@@ -50,7 +50,7 @@ package final class UnsentBytesHandler: ChannelOutboundHandler {
         guard isCounting, reportProgress(of: context.channel) > 0, bytes > 0 || !held.isEmpty
         else { return }
         // A buffer stays in memory until its last byte is sent, so the whole flush counts.
-        let share = account.share(ofResponse: bytes + Self.flushOverhead)
+        let share = account.forceReserve(response: bytes + Self.flushOverhead)
         let isSent = context.eventLoop.makePromise(of: Void.self)
         isSent.futureResult.whenComplete { _ in withExtendedLifetime((share, held)) {} }
         context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: isSent)

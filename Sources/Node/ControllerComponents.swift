@@ -38,7 +38,7 @@ final class ControllerComponents: @unchecked Sendable {
 
     init(
         configuration: NodeConfiguration, properties: MetaProperties, eventLoop: any EventLoop,
-        security: NodeSecurity, measures: NodeMetricsCollector, logger: Logger,
+        security: NodeSecurity, metricsCollector: NodeMetricsCollector, logger: Logger,
         onFailure: @escaping (any Error) -> Void
     ) {
         self.eventLoop = eventLoop
@@ -88,13 +88,15 @@ final class ControllerComponents: @unchecked Sendable {
             clusterID: properties.clusterID, local: local, controller: controller, quorum: quorum,
             authorizer: security.authorizer)
         monitor = ControllerMonitor(
-            configuration, node: measures, eventLoop: eventLoop, quorum: quorum,
+            configuration, node: metricsCollector, eventLoop: eventLoop, quorum: quorum,
             controller: controller, forwarder: forwarder)
-        admin.processProblems = { measures.problems + measures.limitRejections.problems }
-        admin.limitRefusals = measures.limitRejections
-        measures.registry.registerElectionCounters()
-        controller.onElections = { measures.registry.count($0) }
-        controller.onConfigs = { measures.update($0) }
+        admin.processProblems = {
+            metricsCollector.problems + metricsCollector.limitRejections.problems
+        }
+        admin.limitRefusals = metricsCollector.limitRejections
+        metricsCollector.registry.registerElectionCounters()
+        controller.onElections = { metricsCollector.registry.count($0) }
+        controller.onConfigs = { metricsCollector.update($0) }
         controller.onLeaderChange = { [weak forwarder] in
             forwarder?.leaderChanged(isLocal: link.quorum?.leader == local)
         }
@@ -118,7 +120,7 @@ final class ControllerComponents: @unchecked Sendable {
         router.rejectCrossOriginRequests(by: origins)
         router.auditChanges(
             in: security.authorizer.audit.file,
-            authenticatesNodes: security.authenticator.knowsNodes)
+            authenticatesNodes: security.authenticator.authenticatesNodes)
         try quorum.start()
         timers = [
             eventLoop.scheduleRepeatedTask(

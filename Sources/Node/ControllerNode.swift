@@ -21,7 +21,7 @@ package final class ControllerNode: Sendable {
     }
 
     private let configuration: NodeConfiguration
-    private let measures: NodeMetricsCollector
+    private let metricsCollector: NodeMetricsCollector
     private let logger: Logger
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     // Locked because different tasks may start and stop the node.
@@ -33,11 +33,11 @@ package final class ControllerNode: Sendable {
     ///   - thresholds: the log levels of the process, which follow the cluster's configs.
     package init(
         configuration: NodeConfiguration, metrics: MetricsRegistry = MetricsRegistry(),
-        thresholds: LogThresholds? = nil, logger: Logger
+        logLevels: LogThresholds? = nil, logger: Logger
     ) {
         self.configuration = configuration
-        measures = NodeMetricsCollector(
-            configuration, registry: metrics, thresholds: thresholds, logger: logger)
+        metricsCollector = NodeMetricsCollector(
+            configuration, registry: metrics, logLevels: logLevels, logger: logger)
         self.logger = logger
     }
 
@@ -60,21 +60,21 @@ package final class ControllerNode: Sendable {
         let loop = group.next()
         let components = ControllerComponents(
             configuration: configuration, properties: properties, eventLoop: loop,
-            security: security, measures: measures, logger: logger
+            security: security, metricsCollector: metricsCollector, logger: logger
         ) { [weak self] in self?.fail($0) }
         let router = try await loop.submit { try components.start() }.get()
         let handler = RPCHandler(
-            router, limits: RPCLimits(configuration), log: measures.callLog,
+            router, limits: RPCLimits(configuration), log: metricsCollector.callLog,
             authenticator: security.authenticator,
             logger: logger.of(.connections))
-        measures.add(handler.meters)
+        metricsCollector.add(handler.meters)
         let listeners: NodeListeners
         do {
             listeners = try await NodeListeners(
                 configuration, handlers: [handler, handler.http1], security: security,
-                memory: measures.memory, group: group,
+                memory: metricsCollector.memory, group: group,
                 logger: logger.of(.connections))
-            measures.add(listeners)
+            metricsCollector.add(listeners)
         } catch {
             await components.stop()
             throw error

@@ -35,11 +35,11 @@ package struct DiskDescription: Sendable {
     package var timeUntilFull: Duration?
 
     package init(
-        path: String, error: String? = nil, room: DiskSpace? = nil, timeUntilFull: Duration? = nil
+        path: String, error: String? = nil, space: DiskSpace? = nil, timeUntilFull: Duration? = nil
     ) {
         self.path = path
         self.error = error
-        self.space = room
+        self.space = space
         self.timeUntilFull = timeUntilFull
     }
 }
@@ -66,7 +66,9 @@ extension WireDescribeNodeResponse {
             var wire = WireDiskDescription()
             wire.path = disk.path
             wire.error = disk.error ?? ""
-            if let room = disk.space { (wire.totalBytes, wire.freeBytes) = (room.total, room.free) }
+            if let space = disk.space {
+                (wire.totalBytes, wire.freeBytes) = (space.total, space.free)
+            }
             if let time = disk.timeUntilFull { wire.fullInSeconds = time.components.seconds }
             return wire
         }

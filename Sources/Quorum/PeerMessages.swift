@@ -63,7 +63,7 @@ package protocol QuorumPeers: AnyObject {
     /// - Parameters:
     ///   - peer: identifies the connection, which is reopened if the address has changed.
     ///   - completion: called once.
-    func ask(
+    func sendRequest(
         _ peer: NodeID, at address: Endpoint, _ request: PeerRequest, timeout: Duration,
         completion: @escaping @Sendable (Result<PeerResponse, Failure>) -> Void)
 

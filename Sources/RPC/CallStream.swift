@@ -13,7 +13,7 @@ protocol CallStream: AnyObject {
     var carriesGRPC: Bool { get }
     var isClosedByPeer: Bool { get }
     /// Whether the stream still retains its call, and will release the call's header fields when it closes.
-    var isAttached: Bool { get }
+    var retainsCall: Bool { get }
     var hasSentHeaders: Bool { get }
     var isWritable: Bool { get }
     var queuedBytes: Int { get }
@@ -41,7 +41,7 @@ extension CallStream {
 
 extension HTTP2Stream: CallStream {
     var carriesGRPC: Bool { true }
-    var isAttached: Bool { delegate != nil }
+    var retainsCall: Bool { delegate != nil }
 
     func attach(_ call: ServerCall) { delegate = call }
 

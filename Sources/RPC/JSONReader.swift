@@ -176,8 +176,8 @@ package struct JSONReader {
     }
 
     private mutating func skipWord(_ word: StaticString) throws(Failure) {
-        let isThere = word.withUTF8Buffer { bytes[position...].starts(with: $0) }
-        guard isThere else { throw syntaxError("a value is missing; strings need double quotes") }
+        let isMatch = word.withUTF8Buffer { bytes[position...].starts(with: $0) }
+        guard isMatch else { throw syntaxError("a value is missing; strings need double quotes") }
         position += word.utf8CodeUnitCount
     }
 

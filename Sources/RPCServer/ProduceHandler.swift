@@ -17,7 +17,7 @@ struct ProduceHandler: Sendable {
 
     func register(in router: inout Router) {
         router.serve(MethodPath.produce, maxRequestBytes: .max) { call throws(Failure) in
-            call.markAsWrite()
+            call.markAsProduce()
             if call.encoding == .protobuf, let request = ProduceRequestView(compact: call.request) {
                 try append(request, for: call)
             } else {

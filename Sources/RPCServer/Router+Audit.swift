@@ -28,7 +28,7 @@ extension Router {
                 // X10: every change is audited, including one whose call ended without an outcome.
                 call.onOutcome = { outcome in
                     var response = ByteBuffer()
-                    switch outcome ?? .failure(ChangeAudit.abandoned) {
+                    switch outcome ?? .failure(ChangeAudit.clientDisconnected) {
                     case .success(let buffers):
                         for buffer in buffers { response.writeImmutableBuffer(buffer) }
                     case .failure(let failure): audit.failure = failure
@@ -83,7 +83,7 @@ struct AuditedMethod: Sendable {
         },
         "Admin/AlterConfigs": AuditedMethod { (request: WireAlterConfigsRequest, audit) in
             guard !request.validateOnly else { return }
-            let name = request.resourceName.shortened
+            let name = request.resourceName.truncated
             audit.record(
                 request.resourceType == .topic
                     ? ChangeAudit.topic(name)
@@ -220,7 +220,7 @@ extension AccessChange {
         case .rule(let rule, _): rule.scope.resource.auditName
         case .credential(let user, _, _), .roles(let user, _): ChangeAudit.user(user)
         case .quota(let key, _):
-            key.user.isEmpty ? "client:" + key.clientID.shortened : ChangeAudit.user(key.user)
+            key.user.isEmpty ? "client:" + key.clientID.truncated : ChangeAudit.user(key.user)
         case .saltKey: "cluster"
         }
     }

@@ -25,11 +25,11 @@ struct TransactionsHandler: Sendable {
         registerOperators(in: &router)
         router.serve(MethodPath.participants + "Enlist") { call throws(Failure) in
             let request = try call.decode(WireEnlistRequest.self)
-            let entry = TransactionGate.Entry(
+            let entry = TransactionVerificationCache.Entry(
                 transactionalID: request.transactionalID,
                 producer: try ProducerEpoch(request.producer),
                 participant: Participant(request.participant))
-            transactions.enlist(
+            transactions.addOrVerifyParticipant(
                 entry, adds: request.addIfMissing,
                 call.responding { number in
                     WireEnlistResponse.with { $0.transactionNumber = number }

@@ -107,7 +107,7 @@ extension RaftNode {
     }
 
     /// Whether this replica leads, and the other voters are a live, caught-up majority without it.
-    package func isDispensable(now: MonotonicTime) -> Bool {
+    package func hasMajorityWithoutLeader(now: MonotonicTime) -> Bool {
         guard case .leader(let leading) = role, let voterSet else { return false }
         let others = voterSet.voters.count {
             $0.id != local.id && isLive($0, leading, since: leading.since, now)

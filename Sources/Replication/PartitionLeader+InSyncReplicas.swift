@@ -108,10 +108,10 @@ extension PartitionLeader {
         // P12: at most one proposal is in flight.
         guard inFlight == nil, now >= retryAt else { return nil }
         isRetryDue = false
-        guard let members = wantedISR(now: now) else { return nil }
+        guard let members = desiredISR(now: now) else { return nil }
         for replica in assignment.isr
         where holdsUpWrites(replica) && !members.contains(where: { $0.id == replica }) {
-            probations[replica, default: Probation()].start(
+            probations[replica, default: SlowFollowerProbation()].start(
                 from: assignment.partitionEpoch, limit: configuration.maxWriteWait, now: now)
         }
         attempts += 1
@@ -123,7 +123,7 @@ extension PartitionLeader {
     }
 
     /// Returns the desired ISR; `nil` if it equals the current one and no earlier attempt is unsettled.
-    private func wantedISR(now: MonotonicTime) -> [ISRProposal.Member]? {
+    private func desiredISR(now: MonotonicTime) -> [ISRProposal.Member]? {
         var wanted = assignment.replicas.sorted().filter { replica in
             replica == id
                 || !assignment.offlineReplicas.contains(replica)
@@ -131,8 +131,8 @@ extension PartitionLeader {
                         ? !isLagging(replica, now: now) : mayJoin(replica, now: now))
         }
         if wanted.contains(where: holdsUpWrites) {
-            let quick = wanted.filter { !holdsUpWrites($0) }
-            if quick.count >= effectiveMinISR { wanted = quick }
+            let responsive = wanted.filter { !holdsUpWrites($0) }
+            if responsive.count >= effectiveMinISR { wanted = responsive }
         }
         let isChanged =
             wanted.count != assignment.isr.count || !wanted.allSatisfy(assignment.isr.contains)

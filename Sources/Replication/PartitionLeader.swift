@@ -80,7 +80,7 @@ package struct PartitionLeader: Sendable {
     var isRetryDue = false
     var waitingWrites = WaitingWrites()
     /// Followers that were removed from the ISR in this leader epoch for delaying writes.
-    var probations: [NodeID: Probation] = [:]
+    var probations: [NodeID: SlowFollowerProbation] = [:]
     private var wasBelowMinISR: Bool
 
     /// - Parameters:

@@ -232,10 +232,11 @@ package struct SharePartition: Sendable {
         hasChanged = true
     }
 
-    private mutating func discard(_ entry: BacklogEntry, _ why: String, _ reason: String) {
+    private mutating func discard(_ entry: BacklogEntry, _ cause: String, _ reason: String) {
         let short = String(String.UnicodeScalarView(reason.unicodeScalars.prefix(200)))
         var entry = entry
-        entry.state = .dead(reason: short.isEmpty ? why : "\(why): \(short)", isBeingWritten: false)
+        entry.state = .dead(
+            reason: short.isEmpty ? cause : "\(cause): \(short)", isBeingWritten: false)
         backlog.set(entry)
         discarded &+= 1
         hasChanged = true

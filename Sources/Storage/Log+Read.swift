@@ -153,7 +153,7 @@ extension Log {
                 guard case .io(let cause) = error, cause.isDiskFault else { throw error }
                 return (walk.nextOffset, error)
             }
-            if let flaw = walk.corruption { return (walk.nextOffset, flaw) }
+            if let corruption = walk.corruption { return (walk.nextOffset, corruption) }
             expected = walk.nextOffset
         }
         if let expected, expected < logEndOffset {

@@ -101,7 +101,7 @@ package final class Log {
         }
         let latest = recovery.epochs.latest
         let isInFile = recovery.storedEpochs?.latest == latest && !recovery.hasCorruptionMarker
-        unconfirmedEpoch = recovery.loneLastEpoch == latest && !isInFile ? latest : nil
+        unconfirmedEpoch = recovery.unconfirmedLastEpoch == latest && !isInFile ? latest : nil
         guard recovery.report.rebuiltEpochs else { return }
         epochsVersion += 1
         epochFileValidEnd = recovery.storedEpochs?.firstMissing(of: recovery.epochs) ?? -1

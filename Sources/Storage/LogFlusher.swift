@@ -48,7 +48,7 @@ package final class LogFlusher: @unchecked Sendable {
         var sleepers = 0
         var watchers = 0
         /// Whether to wake a thread after unlocking; woken earlier, it would only block on the lock.
-        var owesWake = false
+        var isWakePending = false
         var isStopping = false
         var counts = Counts()
     }
@@ -121,13 +121,13 @@ package final class LogFlusher: @unchecked Sendable {
     }
 
     /// Wakes an idle thread at the next `unlock`.
-    private func wakeSoon() { if state.sleepers > 0 { state.owesWake = true } }
+    private func wakeSoon() { if state.sleepers > 0 { state.isWakePending = true } }
 
     private func unlock() {
-        let owesWake = state.owesWake
-        state.owesWake = false
+        let isWakePending = state.isWakePending
+        state.isWakePending = false
         condition.unlock()
-        if owesWake { condition.wakeOne() }
+        if isWakePending { condition.wakeOne() }
     }
 
     private func queue(_ folder: ObjectIdentifier) {

@@ -17,7 +17,7 @@ import Testing
         )
     }
 
-    private func may(
+    private func isAllowed(
         _ user: String, _ operation: AccessOperation, _ topic: String, isPrefix: Bool = false
     ) -> Bool {
         policy.decide(
@@ -29,30 +29,34 @@ import Testing
     @Test mutating func denyOverridesAllowExceptForSuperUsers() {
         add("User:a", .all, "shop-cards")
         add("User:*", .read, "shop-", isPrefix: true, denies: true)
-        #expect(!may("a", .read, "shop-cards") && may("a", .write, "shop-cards"))
-        #expect(may("root", .read, "shop-cards"))
+        #expect(!isAllowed("a", .read, "shop-cards") && isAllowed("a", .write, "shop-cards"))
+        #expect(isAllowed("root", .read, "shop-cards"))
     }
 
     @Test mutating func allowImpliesDescribeAndDenyDoesNot() {
         add("User:a", .write, "t")
         add("User:a", .read, "t", denies: true)
         #expect(
-            may("a", .describe, "t") && !may("a", .describeConfigs, "t")
-                && !may("b", .describe, "t"))
+            isAllowed("a", .describe, "t") && !isAllowed("a", .describeConfigs, "t")
+                && !isAllowed("b", .describe, "t"))
     }
 
     @Test mutating func roleAndHostACLsMatchOnlyTheirOwn() {
         add("Role:r", .read, "*", host: "10.0.0.1")
         add("Role:r", .write, "*", host: "10.0.0.2")
         image.apply(.roles(user: "a", ["r"]))
-        #expect(may("a", .read, "t") && !may("a", .write, "t") && !may("r", .read, "t"))
+        #expect(
+            isAllowed("a", .read, "t") && !isAllowed("a", .write, "t")
+                && !isAllowed("r", .read, "t"))
     }
 
     @Test mutating func prefixRequestNeedsACoveringACL() {
         add("User:a", .read, "shop")
         add("User:b", .read, "sh", isPrefix: true)
-        #expect(!may("a", .read, "shop", isPrefix: true) && may("b", .read, "shop", isPrefix: true))
-        #expect(!may("b", .read, "s"))
+        #expect(
+            !isAllowed("a", .read, "shop", isPrefix: true)
+                && isAllowed("b", .read, "shop", isPrefix: true))
+        #expect(!isAllowed("b", .read, "s"))
     }
 
     @Test mutating func prefixMatchesEverySpellingOfAName() {
@@ -60,30 +64,32 @@ import Testing
         add("User:a", .read, "KYC-", isPrefix: true, denies: true)
         add("User:a", .read, "caf\u{e9}-", isPrefix: true, denies: true)
         add("User:b", .read, "cafe", isPrefix: true)
-        #expect(!may("a", .read, "\u{212a}YC-files") && may("a", .read, "KY"))
-        #expect(!may("a", .read, "cafe\u{301}-bills"))
-        #expect(!may("b", .read, "cafe\u{301}s") && may("b", .read, "cafes"))
+        #expect(!isAllowed("a", .read, "\u{212a}YC-files") && isAllowed("a", .read, "KY"))
+        #expect(!isAllowed("a", .read, "cafe\u{301}-bills"))
+        #expect(!isAllowed("b", .read, "cafe\u{301}s") && isAllowed("b", .read, "cafes"))
     }
 
     @Test mutating func principalsAreComparedByTheirBytes() {
         let kelvin = "\u{212a}ate"
         policy = AccessPolicy(superUsers: [Principal(name: "Kate")])
-        #expect(may("Kate", .read, "t") && !may(kelvin, .read, "t"))
+        #expect(isAllowed("Kate", .read, "t") && !isAllowed(kelvin, .read, "t"))
         policy = AccessPolicy()
         add("User:Kate", .write, "t")
         add("Role:Kate", .read, "t")
         image.apply(.roles(user: "Kate", ["Kate"]))
         image.apply(.roles(user: "bob", [kelvin]))
-        #expect(may("Kate", .write, "t") && may("Kate", .read, "t") && !may("bob", .read, "t"))
-        #expect(!may(kelvin, .write, "t") && !may(kelvin, .read, "t"))
+        #expect(
+            isAllowed("Kate", .write, "t") && isAllowed("Kate", .read, "t")
+                && !isAllowed("bob", .read, "t"))
+        #expect(!isAllowed(kelvin, .write, "t") && !isAllowed(kelvin, .read, "t"))
         #expect(!image.rules.allowsAnyWrite(["User:" + kelvin]))
         add("User:" + kelvin, .write, "t")
-        #expect(may(kelvin, .write, "t") && image.rules.count == 3)
+        #expect(isAllowed(kelvin, .write, "t") && image.rules.count == 3)
     }
 
     @Test mutating func quotaAppliesToOneSpellingOfAUser() {
         image.apply(.quota(QuotaKey(.produce, user: "Kate"), perSecond: 1))
-        var ledger = UsageLedger()
+        var ledger = QuotaLedger()
         let clients = ["Kate", "\u{212a}ate"].map { ClientName(user: $0, id: "") }
         for client in clients { ledger.charge(9, .produce, to: client, in: image, now: .zero) }
         let throttled = clients.map {
@@ -115,7 +121,7 @@ import Testing
     @Test mutating func anyACLProtectsAResource() {
         policy = AccessPolicy(allowsUnprotected: true)
         add("User:b", .read, "t")
-        #expect(!may("a", .write, "t") && may("a", .write, "u"))
+        #expect(!isAllowed("a", .write, "t") && isAllowed("a", .write, "u"))
     }
 
     @Test mutating func removedACLsLeaveNoState() {
@@ -134,8 +140,10 @@ import Testing
         let credential = ScramCredential(
             salt: [1], iterations: 4096, storedKey: [2], serverKey: [3])
         image.apply(.credential(user: "a", .sha256, credential))
-        var told = WireUserCredential()
-        (told.user, told.mechanism, told.iterations) = ("a", "SCRAM-SHA-256", 4096)
-        #expect(WireDescribeAccessResponse(image).credentials == [told])
+        var wireCredential = WireUserCredential()
+        (wireCredential.user, wireCredential.mechanism, wireCredential.iterations) = (
+            "a", "SCRAM-SHA-256", 4096
+        )
+        #expect(WireDescribeAccessResponse(image).credentials == [wireCredential])
     }
 }

@@ -11,7 +11,7 @@ import Testing
         "/FindCoordinator", "/Initialize", "/End", "/Acquire", "/Acknowledge",
     ]
 
-    @Test func everyMethodThatChangesSomethingIsAudited() throws {
+    @Test func everyMutatingMethodIsAudited() throws {
         let folder = URL(fileURLWithPath: #filePath + "/../../../Protocols/millrace/v1")
             .standardized
         var methods: Set<String> = []

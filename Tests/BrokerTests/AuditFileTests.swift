@@ -43,7 +43,7 @@ import Testing
         }
     }
 
-    @Test func aHostileNameStaysInsideItsLine() async throws {
+    @Test func aHostileNameCannotInjectAuditLines() async throws {
         let (file, name) = (try open(), "x\"}\n{\"event\":\"change\u{2028}\u{85}\r\u{1b}[2J\\")
         file.write(.authentication, .failure, of: caller(name)) { ["user": name, "absent": nil] }
         await file.flush(within: .seconds(60))
@@ -78,7 +78,8 @@ import Testing
                 file.write(.authorization, .denied, of: caller(user)) { [:] }
             }
             let audit = ChangeAudit(
-                file: file, caller: caller(user), operation: "o", failure: ChangeAudit.abandoned)
+                file: file, caller: caller(user), operation: "o",
+                failure: ChangeAudit.clientDisconnected)
             #expect(audit.mayBeChange == (user == "alice"))
             audit.record("cluster", details)
         }

@@ -169,7 +169,7 @@ import Testing
 
     // MARK: Registration
 
-    @Test func registrationGivesTheEpoch() {
+    @Test func registrationReturnsTheBrokerEpoch() {
         register()
         #expect(lifecycle.epoch == .none && lifecycle.isFenced)
         controller.register(10)
@@ -248,7 +248,7 @@ import Testing
     // MARK: Heartbeats
 
     @Test("C4: the broker reports its applied offset, and serves once it is unfenced")
-    func untilUnfenced() {
+    func brokerServesOnceUnfenced() {
         register()
         controller.register(10)
         lifecycle.whenUnfenced { [results] in results.add($0.map { "serving" }) }
@@ -294,7 +294,7 @@ import Testing
         #expect(!lifecycle.isFenced && !lifecycle.hasEnded)
     }
 
-    @Test func fencedBrokerAsksToServeAgain() {
+    @Test func fencedBrokerRequestsUnfencing() {
         serve()
         advance(500)
         controller.heartbeat(fenced: true)
@@ -373,7 +373,7 @@ import Testing
         #expect(controller.heartbeats.isEmpty)
     }
 
-    @Test func imageThatHasLostTheRegistrationStopsTheBroker() {
+    @Test func imageWithoutTheRegistrationStopsTheBroker() {
         serve()
         lifecycle.onFailure = { [results] in results.add(Result<Void, any Error>.failure($0)) }
         #expect(!lifecycle.isCurrent(in: Self.image(nil)))

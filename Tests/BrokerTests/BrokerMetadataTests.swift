@@ -164,7 +164,7 @@ import Testing
         #expect(metadata.current.nextOffset == 0)
     }
 
-    @Test func subscriberThatComesLateGetsTheWholeImage() {
+    @Test func lateSubscriberGetsTheFullImage() {
         box.highWatermark = 2
         commit([Self.topic(1).encoded()], at: 0)
         subscribe()

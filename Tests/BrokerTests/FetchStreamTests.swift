@@ -316,14 +316,14 @@ import Testing
             _ = try await cluster.produce(["a"], to: "t", at: 1)
             // A leader names only followers with recent contact, and otherwise sends records itself.
             try await cluster.eventually("a replica is named") {
-                let asking = try open(at: 1, of: cluster) { $0.rack = "r2" }
-                defer { asking.client.close() }
+                let withRack = try open(at: 1, of: cluster) { $0.rack = "r2" }
+                defer { withRack.client.close() }
                 try await cluster.eventually("the leader's response") {
-                    asking.reader.hasEnded || !asking.reader.values.isEmpty
+                    withRack.reader.hasEnded || !withRack.reader.values.isEmpty
                 }
-                guard asking.reader.hasEnded else { return false }
-                #expect(asking.reader.error == nil && asking.reader.values == [])
-                #expect(asking.reader.responses.map(\.preferredReadReplica) == [2])
+                guard withRack.reader.hasEnded else { return false }
+                #expect(withRack.reader.error == nil && withRack.reader.values == [])
+                #expect(withRack.reader.responses.map(\.preferredReadReplica) == [2])
                 return true
             }
 

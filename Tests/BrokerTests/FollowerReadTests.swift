@@ -87,7 +87,7 @@ extension PendingFetchTests {
         }
     }
 
-    @Test func leadersLetReadersWaitForAHighWatermarkToo() async throws {
+    @Test func leadersAlsoWaitForAMinimumHighWatermark() async throws {
         try await withFollower { cluster, _, _ in
             let leader = try #require(try cluster.manager(1).replica(topic: "t", partition: 0))
             let (_, soon) = try await start(leader, from: 0, maxWait: .zero, minHighWatermark: 2)
@@ -145,14 +145,14 @@ extension PendingFetchTests {
     }
 
     @Test("P20: a follower rejects a fetch whose last fetched epoch it does not have")
-    func aFollowerThatMayHaveOtherRecordsRefuses() async throws {
+    func aPossiblyDivergentFollowerRejectsFetches() async throws {
         try await withFollower { cluster, follower, id in
             let epoch = try cluster.partition(id).leaderEpoch.rawValue
-            for (lastRead, isThere) in [(epoch, true), (epoch + 1, false)] {
+            for (lastRead, isPresent) in [(epoch, true), (epoch + 1, false)] {
                 let (_, response) = try await start(
                     follower, from: 1, maxWait: .zero, lastFetchedEpoch: lastRead, fromReplica: true
                 )
-                if isThere {
+                if isPresent {
                     #expect(try #require(response.outcome).get().highWatermark == 1)
                 } else {
                     #expect(response.errorCode == .offsetNotAvailable)

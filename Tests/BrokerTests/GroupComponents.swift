@@ -71,9 +71,9 @@ final class GroupComponents: Sendable {
     var kafkaRoutes: KafkaRoutes {
         KafkaRoutes(handlers: [
             KafkaProduce(partitions: partitions), KafkaFetch.Handler(partitions: partitions),
-            KafkaOffsets(partitions: partitions),
-            KafkaCoordinators(groups: groups, transactions: transactions),
-            KafkaGroups(groups: groups, transactions: transactions), KafkaVersions(),
+            KafkaListOffsets(partitions: partitions),
+            KafkaFindCoordinator(groups: groups, transactions: transactions),
+            KafkaGroups(groups: groups, transactions: transactions), KafkaApiVersions(),
         ])
     }
 

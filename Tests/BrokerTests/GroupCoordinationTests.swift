@@ -112,7 +112,7 @@ struct GroupCoordinationTests {
     }
 
     @Test("A member keeps its assignment when it rejoins at the next coordinator")
-    func takeover() async throws {
+    func assignmentSurvivesCoordinatorFailover() async throws {
         try await withClients { cluster, clients in
             _ = try cluster.createTopic("t", partitions: 2)
             let stream = try clients[0].join(request("g", topics: ["t"]))
@@ -267,7 +267,7 @@ struct GroupCoordinationTests {
     }
 
     @Test("G9: a member that starts at the latest offset learns it, and its group resumes there")
-    func latestRecords() async throws {
+    func memberStartsAtTheLatestOffset() async throws {
         try await withClients(brokers: [1]) { cluster, clients in
             _ = try cluster.createTopic("t", replicas: [1])
             _ = try await cluster.produce(["old", "older"], to: "t", at: 1)
@@ -292,7 +292,7 @@ struct GroupCoordinationTests {
     @Test(
         "A member with a rack reads from its broker's replica, and misses nothing when that falls behind"
     )
-    func nearRecords() async throws {
+    func rackAwareMemberReadsFromAFollower() async throws {
         try await withClients { cluster, clients in
             _ = try cluster.createTopic("t")
             _ = try await cluster.produce(["a"], to: "t", at: 1)

@@ -92,7 +92,7 @@ import Testing
         }
     }
 
-    @Test func averagesAreRightFromTheBeginning() {
+    @Test func averagesAreAccurateFromTheFirstSample() {
         var now = MonotonicTime.zero
         let meter = TrafficMeter(now: now)
         #expect(meter.rates == nil)

@@ -31,7 +31,7 @@ struct MonitoringTests {
         #expect(reason.contains("t-0"))
     }
 
-    @Test("C16") func onlyReadyBrokersCountForTheStopOfAnother() throws {
+    @Test("C16") func onlyReadyBrokersMakeAnotherSafeToStop() throws {
         var image = try image(isr: [1, 2, 3], leader: 1)
         for id in [1, 2, 3] as [NodeID] {
             let broker = BrokerRegistration(

@@ -22,8 +22,9 @@ import Transactions
             requests.withLock { $0.append("\(name) at \(leader.id)") }
         }
 
-        func enlist(
-            _ entry: TransactionGate.Entry, adds: Bool, at coordinator: BrokerRegistration,
+        func addOrVerifyParticipant(
+            _ entry: TransactionVerificationCache.Entry, adds: Bool,
+            at coordinator: BrokerRegistration,
             _ call: ServiceCall<Int64>
         ) {
             track("enlist", coordinator)
@@ -236,7 +237,7 @@ import Transactions
         }
     }
 
-    @Test func clientsChangeNothingInInternalTopics() async throws {
+    @Test func clientsCannotModifyInternalTopics() async throws {
         try await withBroker { broker in
             let partition = PartitionName(topic: InternalTopics.consumerOffsets, partition: 0)
             let produced = await broker.perform(

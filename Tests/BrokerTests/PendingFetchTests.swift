@@ -119,7 +119,7 @@ import Testing
         }
     }
 
-    @Test func fetchWaitsUntilEnoughBytesAreThere() async throws {
+    @Test func fetchWaitsForMinBytes() async throws {
         try await withReplica { cluster, replica in
             let (_, response) = try await start(replica, from: 0, minBytes: 200)
             #expect(response.outcome == nil)
@@ -133,7 +133,7 @@ import Testing
     }
 
     @Test("A fetch that has reached maxBytes does not wait for minBytes")
-    func moreThanFits() async throws {
+    func fetchAtMaxBytesDoesNotWaitForMinBytes() async throws {
         try await withReplica { cluster, replica in
             for number in 0..<5 { _ = try await cluster.produce(["\(number)"], to: "t", at: 1) }
             let (_, response) = try await start(replica, from: 0, minBytes: 150, maxBytes: 150)

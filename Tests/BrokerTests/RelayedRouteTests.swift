@@ -11,15 +11,17 @@ import Testing
     @Test func failedReplicaFallsBackToTheLeaderWithBackoff() {
         var route = RelayedRoute(prefersNearby: true)
         var now = Self.start
-        #expect(route.next(now: now) == .leader(asks: true))
+        #expect(route.next(now: now) == .leader(selectsReplica: true))
         var pauses: [Int64] = []
         for _ in 0..<8 {
             route.suggested(2, now: now)
             #expect(route.next(now: now) == .replica(2))
             let failedAt = now
             route.replicaFailed(now: now)
-            while route.next(now: now) == .leader(asks: false) { now = now + .milliseconds(500) }
-            #expect(route.next(now: now) == .leader(asks: true))
+            while route.next(now: now) == .leader(selectsReplica: false) {
+                now = now + .milliseconds(500)
+            }
+            #expect(route.next(now: now) == .leader(selectsReplica: true))
             pauses.append((now - failedAt).nanoseconds / 1_000_000_000)
         }
         #expect(pauses == [1, 2, 4, 8, 16, 32, 60, 60])
@@ -27,20 +29,23 @@ import Testing
         route.suggested(2, now: now)
         now = now + .minutes(3)
         route.replicaFailed(now: now)
-        #expect(route.next(now: now + .seconds(1)) == .leader(asks: true))
+        #expect(route.next(now: now + .seconds(1)) == .leader(selectsReplica: true))
     }
 
     @Test func replicaIsReselectedPeriodically() {
         for replica in [nil, 2] as [NodeID?] {
             var route = RelayedRoute(prefersNearby: true)
             route.suggested(replica, now: Self.start)
-            let step = replica.map { RelayedRoute.Step.replica($0) } ?? .leader(asks: false)
+            let step =
+                replica.map { RelayedRoute.Step.replica($0) } ?? .leader(selectsReplica: false)
             #expect(route.next(now: Self.start + .minutes(4)) == step)
-            #expect(route.next(now: Self.start + .minutes(5)) == .leader(asks: true))
+            #expect(route.next(now: Self.start + .minutes(5)) == .leader(selectsReplica: true))
         }
     }
 
     @Test func clientsWithoutAPreferenceUseTheLeader() {
-        #expect(RelayedRoute(prefersNearby: false).next(now: Self.start) == .leader(asks: false))
+        #expect(
+            RelayedRoute(prefersNearby: false).next(now: Self.start)
+                == .leader(selectsReplica: false))
     }
 }

@@ -37,9 +37,9 @@ extension ReplicaCluster {
             try await awaitLeader(leader, of: id)
             try await KafkaTestClient.with(port: try port(leader)) { client in
                 try await eventually("\(leader) has loaded its groups") {
-                    let answer = try await client.roundTrip(
+                    let response = try await client.roundTrip(
                         Kafka.OffsetFetch.self, .init(groups: [.init(groupID: group)]))
-                    return answer.groups.allSatisfy { $0.error == nil }
+                    return response.groups.allSatisfy { $0.error == nil }
                 }
             }
         }

@@ -43,16 +43,16 @@ final class ReplicaCluster: Sendable {
         var image = MetadataImage()
         var nodes: [NodeID: Node] = [:]
         /// The brokers that receive no metadata updates.
-        var deaf: Set<NodeID> = []
+        var pausedBrokers: Set<NodeID> = []
         /// The updates that those brokers have missed.
         var missed: [NodeID: [MetadataRecord]] = [:]
         /// The pairs in which the first broker cannot reach the second.
-        var cuts: Set<[NodeID]> = []
+        var blockedLinks: Set<[NodeID]> = []
         var registrations: Int64 = 0
         /// The metadata that a starting broker finds in the log.
         var deletedTopics: Set<TopicID> = []
         /// The status of brokers whose metadata may be stale.
-        var standings: [NodeID: BrokerSessionStatus] = [:]
+        var statuses: [NodeID: BrokerSessionStatus] = [:]
         var reports: [NodeID: [TopicPartition: [ReplicaReport.State]]] = [:]
         var lost: [NodeID: Set<TopicPartition>] = [:]
     }
@@ -83,7 +83,7 @@ final class ReplicaCluster: Sendable {
         self.logger = logger
     }
 
-    private static let places = ClusterPlaces()
+    private static let slots = ClusterSlots()
 
     /// Runs `body` with brokers 1, 2 and 3, and cleans up afterwards.
     static func run(
@@ -92,8 +92,8 @@ final class ReplicaCluster: Sendable {
         configure: @escaping @Sendable (inout ReplicaManager.Options) -> Void = { _ in },
         _ body: (ReplicaCluster) async throws -> Void
     ) async throws {
-        await places.acquire()
-        defer { Task { await places.release() } }
+        await slots.acquire()
+        defer { Task { await slots.release() } }
         let cluster = try ReplicaCluster(
             maxReplicaLag: maxReplicaLag, fileSystem: fileSystem,
             enforcesACLs: enforcesACLs,
@@ -147,7 +147,7 @@ final class ReplicaCluster: Sendable {
         let groups = GroupComponents(
             id, of: self, replicas: manager, eventLoop: group.next(),
             security: try NodeSecurity(configuration, logger: logger),
-            brokerStatus: { self.state.withLock { $0.standings[id] ?? BrokerSessionStatus() } })
+            brokerStatus: { self.state.withLock { $0.statuses[id] ?? BrokerSessionStatus() } })
         try await control.submit { groups.follow(manager) }.get()
         groups.register(in: &router)
         let server = try await Listener.start(
@@ -216,7 +216,7 @@ final class ReplicaCluster: Sendable {
             }
             state.deletedTopics.formUnion(delta.deletedTopics)
             for id in state.nodes.keys.sorted() {
-                if state.deaf.contains(id) {
+                if state.pausedBrokers.contains(id) {
                     state.missed[id, default: []] += records
                 } else {
                     deliver(delta, to: id, in: state)
@@ -228,7 +228,7 @@ final class ReplicaCluster: Sendable {
     private func deliver(_ delta: MetadataDelta, to id: NodeID, in state: State) {
         guard let node = state.nodes[id] else { return }
         var image = state.image
-        for cut in state.cuts where cut[0] == id { image.brokers[cut[1]]?.port = 1 }
+        for link in state.blockedLinks where link[0] == id { image.brokers[link[1]]?.port = 1 }
         node.control.execute { [image] in
             node.groups.apply(image: image, delta: delta)
             node.manager.apply(image: image, delta: delta)
@@ -261,18 +261,18 @@ final class ReplicaCluster: Sendable {
     }
 
     /// Overrides a broker's status; `nil` means that its metadata is current.
-    func setStatus(_ standing: BrokerSessionStatus?, of broker: NodeID) {
-        state.withLock { $0.standings[broker] = standing }
+    func setStatus(_ status: BrokerSessionStatus?, of broker: NodeID) {
+        state.withLock { $0.statuses[broker] = status }
     }
 
     /// Withholds metadata updates from `broker` until `resumeMetadata`.
     func pauseMetadata(_ broker: NodeID) {
-        state.withLock { $0.deaf.formUnion([broker]) }
+        state.withLock { $0.pausedBrokers.formUnion([broker]) }
     }
 
     func resumeMetadata(_ broker: NodeID) {
         state.withLock { state in
-            state.deaf.remove(broker)
+            state.pausedBrokers.remove(broker)
             // The image is the latest, and anything may have changed meanwhile.
             var delta = MetadataDelta()
             for topic in state.image.topics.values {
@@ -289,7 +289,11 @@ final class ReplicaCluster: Sendable {
     /// Blocks or unblocks the connections from `from` to `to`, in effect when this returns.
     func block(_ from: NodeID, _ to: NodeID, _ isBlocked: Bool = true) async throws {
         let control = state.withLock { state in
-            if isBlocked { state.cuts.insert([from, to]) } else { state.cuts.remove([from, to]) }
+            if isBlocked {
+                state.blockedLinks.insert([from, to])
+            } else {
+                state.blockedLinks.remove([from, to])
+            }
             var delta = MetadataDelta()
             delta.changedBrokers = [to]
             deliver(delta, to: from, in: state)
@@ -574,7 +578,7 @@ final class ReplicaCluster: Sendable {
 }
 
 /// Limits the number of concurrent clusters, because all tests start at once and their timers would starve them.
-private actor ClusterPlaces {
+private actor ClusterSlots {
     private var free = 8
     private var waiting: [CheckedContinuation<Void, Never>] = []
 

@@ -195,9 +195,11 @@ import Testing
 
     /// Starts a request by alice that requires `operation` on the topic `orders`.
     private func startRequest(
-        _ operation: AccessOperation, proof: Caller.Authentication = .password(key: TestUser.key(1))
+        _ operation: AccessOperation,
+        authentication: Caller.Authentication = .password(key: TestUser.key(1))
     ) throws -> Grants {
-        var caller = ServiceCallTests.caller.authenticated(as: Principal(name: "alice"), by: proof)
+        var caller = ServiceCallTests.caller.authenticated(
+            as: Principal(name: "alice"), by: authentication)
         let grants = try #require(Grants(of: caller, security))
         caller.grants = grants
         try security.authorizer.require(operation, .topic("orders"), of: caller)
@@ -226,8 +228,9 @@ import Testing
 
     @Test func aRequestEndsWithItsToken() throws {
         #expect(
-            try startRequest(.read, proof: .token(end: .max)).revocation(isResponding: true) == nil)
-        let expired = try startRequest(.read, proof: .token(end: 1))
+            try startRequest(.read, authentication: .token(end: .max)).revocation(
+                isResponding: true) == nil)
+        let expired = try startRequest(.read, authentication: .token(end: 1))
         #expect(expired.revocation(isResponding: true)?.code == .networkException)
     }
 

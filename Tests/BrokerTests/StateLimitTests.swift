@@ -36,11 +36,11 @@ struct StateLimitTests {
         ) { cluster in
             _ = try cluster.createTopic("t", replicas: [1])
             for id in 0..<Int64(12) { _ = try await cluster.produce(batch(of: id), to: "t", at: 1) }
-            let refusal = await #expect(throws: Failure.self) {
+            let rejection = await #expect(throws: Failure.self) {
                 _ = try await cluster.produce(batch(of: 12), to: "t", at: 1)
             }
-            #expect(refusal?.isRetriable == true)
-            #expect(refusal?.message.contains("producer.state.max.bytes") == true)
+            #expect(rejection?.isRetriable == true)
+            #expect(rejection?.message.contains("producer.state.max.bytes") == true)
             _ = try await cluster.produce(batch(of: 0, sequence: 1), to: "t", at: 1)
             _ = try await cluster.produce(["without a producer id"], to: "t", at: 1)
             #expect(try cluster.manager(1).environment.limits.problems.count == 1)
@@ -86,14 +86,14 @@ struct StateLimitTests {
     }
 
     /// T2.
-    @Test func aProducerWithOnlyAMarkerDoesNotOvertakeItsRefusedBatch() async throws {
+    @Test func aProducerWithOnlyAMarkerDoesNotOvertakeItsRejectedBatch() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             _ = try cluster.createTopic("t", replicas: [1])
             _ = try await cluster.produce(["before"], to: "t", at: 1)
             let replica = try #require(try cluster.manager(1).replica(topic: "t", partition: 0))
             let first = batch(of: 7)
             let second = try RecordBatches.headers(of: batch(of: 7, sequence: 1))
-            let refusal = await #expect(throws: Failure.self) {
+            let rejection = await #expect(throws: Failure.self) {
                 try await replica.eventLoop.submit {
                     let (log, leader) = try replica.writable(.all)
                     _ = try log.appendMarker(
@@ -106,12 +106,12 @@ struct StateLimitTests {
                     try replica.producers.admit(second, of: .anonymous)
                 }.get()
             }
-            #expect(refusal?.code == .notEnoughReplicas)
+            #expect(rejection?.code == .notEnoughReplicas)
         }
     }
 
     /// T2.
-    @Test func aFloodOfRefusalsLetsNoBatchOvertake() throws {
+    @Test func aFloodOfRejectionsDoesNotReorderBatches() throws {
         func header(_ producer: Int, _ sequence: Int32) throws -> RecordBatchHeader {
             try RecordBatchHeader(batch(of: Int64(producer), sequence: sequence), at: 0)
         }
@@ -127,7 +127,7 @@ struct StateLimitTests {
         #expect(refused.isOvertaking(second, of: alice, now: .zero))
     }
 
-    @Test func newGroupsAreRefusedAlsoAfterARestart() async throws {
+    @Test func newGroupsAreRejectedEvenAfterARestart() async throws {
         try await ReplicaCluster.run(
             brokers: [1], configure: { $0.node.groupStateMaxBytes = 12_000 }
         ) { cluster in
@@ -164,13 +164,13 @@ struct StateLimitTests {
         #expect(read == records)
     }
 
-    @Test func aRefusalIsAFinding() {
-        let refusals = LimitRejections(
+    @Test func aRejectionIsAHealthFinding() {
+        let rejections = LimitRejections(
             registry: MetricsRegistry(),
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
-        #expect(refusals.problems.isEmpty)
-        refusals.add(Failure(.policyViolation, "too many"), setting: "max.broker.partitions")
-        #expect(refusals.problems == ["a request was recently rejected: too many"])
+        #expect(rejections.problems.isEmpty)
+        rejections.add(Failure(.policyViolation, "too many"), setting: "max.broker.partitions")
+        #expect(rejections.problems == ["a request was recently rejected: too many"])
     }
 
     @Test func oneRequestCreatesAtMostTenThousandPartitions() {

@@ -4,7 +4,7 @@ import Testing
 extension ClusterTests {
     /// Inflates every string and list of every request, and compares its cost with its size (X3, X4).
     @Suite(.enabled(if: RunningProcess.python != nil)) struct AmplificationTests {
-        @Test func theCostOfEveryRequestFollowsFromItsSize() async throws {
+        @Test func theCostOfEveryRequestIsBoundedByItsSize() async throws {
             let directory = try Cluster.temporaryDirectory()
             defer { try? FileManager.default.removeItem(at: directory) }
             let script = URL(fileURLWithPath: #filePath).deletingLastPathComponent()

@@ -5,9 +5,9 @@ extension ClusterTests {
     @Suite struct BadInputTests {
         /// Checks that the broker still serves a valid request.
         private func checkServing(_ cluster: Cluster) async throws {
-            let answer = try await cluster.curl(
+            let response = try await cluster.curl(
                 "Broker/Produce", #"{"topic": "good", "records": [{"value": {"text": "v"}}]}"#)
-            #expect(answer.status == 200, "\(answer)")
+            #expect(response.status == 200, "\(response)")
         }
 
         @Test func otherProtocolsAndGarbageAreRejected() async throws {
@@ -71,10 +71,10 @@ extension ClusterTests {
                     ),
                 ]
                 for call in calls {
-                    let answer = try await cluster.curl(call.method, call.json)
-                    #expect(answer.status >= 400, "\(call.error)")
-                    #expect(answer.error == call.error, "\(answer)")
-                    #expect(!answer.message.isEmpty)
+                    let response = try await cluster.curl(call.method, call.json)
+                    #expect(response.status >= 400, "\(call.error)")
+                    #expect(response.error == call.error, "\(response)")
+                    #expect(!response.message.isEmpty)
                     try await checkServing(cluster)
                 }
                 let unreadable = try await cluster.curl("Broker/Produce", "{]")
@@ -101,7 +101,7 @@ extension ClusterTests {
 
         private var huge: String { String(repeating: "x", count: 2_000_000) }
 
-        @Test func aNodeThatCannotStartSaysWhyInOneLine() async throws {
+        @Test func aStartupFailureIsReportedInOneLine() async throws {
             let directory = try Cluster.temporaryDirectory()
             defer { try? FileManager.default.removeItem(at: directory) }
             let data = directory.appendingPathComponent("data").path
@@ -137,7 +137,7 @@ extension ClusterTests {
         }
 
         @Test(.enabled(if: Cluster.canMount))
-        func aFullOrReadOnlyDataDirectoryIsNamed() async throws {
+        func theErrorNamesAFullOrReadOnlyDataDirectory() async throws {
             let directory = try Cluster.temporaryDirectory()
             let outputs = try Cluster.temporaryDirectory()
             defer {
@@ -148,7 +148,7 @@ extension ClusterTests {
                 --set log.dirs="$1"
                 """
             let format = broker.replacing("broker ", with: "storage format ", maxReplacements: 1)
-            for (spoil, problem) in [
+            for (faultCommand, problem) in [
                 ("mount -o remount,ro tmpfs \"$1\"", "Read-only file system"),
                 ("cat /dev/zero >\"$1/fill\" 2>/dev/null", "No space left on device"),
             ] {
@@ -157,7 +157,7 @@ extension ClusterTests {
                     set -e
                     mount -t tmpfs -o size=1m tmpfs "$1"
                     "$0" \(format) --set process.roles=broker --cluster-id c >/dev/null
-                    \(spoil) || true
+                    \(faultCommand) || true
                     exec "$0" \(broker)
                     """
                 let result = try await RunningProcess.run(
@@ -173,7 +173,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func aBrokerOfAnotherClusterIsRefusedWithBothIDs() async throws {
+        @Test func aBrokerOfAnotherClusterIsRejectedWithBothIDs() async throws {
             try await Cluster.with { cluster in
                 let id = try await cluster.quorum().clusterId
                 let data = cluster.directory.appendingPathComponent("stranger").path

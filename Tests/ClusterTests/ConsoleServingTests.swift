@@ -27,7 +27,7 @@ extension ClusterTests {
         }
 
         @Test(arguments: ["--http1.1", "--http2-prior-knowledge"])
-        func everyFileIsServedAsItIsInTheSources(version: String) async throws {
+        func servedFilesMatchTheSources(version: String) async throws {
             let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
                 .appendingPathComponent("../../Sources/Console/Files").standardized
             let types = [
@@ -85,11 +85,11 @@ extension ClusterTests {
                     let own = try await create(json, "origin: http://127.0.0.1:\(port)", at: port)
                     #expect(own.contains(" 200 "))
                 }
-                let asked = try await get(
+                let preflight = try await get(
                     "/millrace.v1.Admin/CreateTopic",
                     ["-X", "OPTIONS", "-H", "origin: http://a.example"],
                     on: cluster)
-                #expect(!asked.head.contains("access-control"))
+                #expect(!preflight.head.contains("access-control"))
             }
         }
 
@@ -144,9 +144,9 @@ extension ClusterTests {
                     #expect(moves.map { $0["replicas"] as? [Int] } == [[1], [1]], "\(plan)")
                 }
                 for brokers in ["[1,2]", "[9]", "[]"] {
-                    let answer = try await cluster.curl(
+                    let response = try await cluster.curl(
                         "Admin/PlanDrain", #"{"brokers":\#(brokers)}"#)
-                    #expect(answer.status == 400, "\(answer)")
+                    #expect(response.status == 400, "\(response)")
                 }
             }
         }

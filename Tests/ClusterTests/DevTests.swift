@@ -57,7 +57,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func oneAdvertisedAddressForAllNodesIsRefused() async throws {
+        @Test func oneAdvertisedAddressForAllNodesIsRejected() async throws {
             let directory = try Cluster.temporaryDirectory()
             defer { try? FileManager.default.removeItem(at: directory) }
             let result = try await RunningProcess.run(
@@ -71,7 +71,7 @@ extension ClusterTests {
             #expect(result.errors.contains("sets advertised.listeners"), "\(result.errors)")
         }
 
-        @Test func aSettingThatIsWrongStopsTheStartWithOneLine() async throws {
+        @Test func anInvalidSettingFailsStartupWithOneLine() async throws {
             let directory = try Cluster.temporaryDirectory()
             defer { try? FileManager.default.removeItem(at: directory) }
             let result = try await RunningProcess.run(

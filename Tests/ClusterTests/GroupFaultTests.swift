@@ -152,7 +152,7 @@ extension ClusterTests {
 
                 // Isolate every member from the leader of some partitions.
                 let leader = try #require(brokers.first { $0.id != coordinator })
-                for user in users { try await network.cut(user, from: leader.port) }
+                for user in users { try await network.isolate(user, from: leader.port) }
                 try group.write(1_000)
                 try await eventually("the other partitions are consumed") {
                     group.read().count > 1_000
@@ -164,19 +164,19 @@ extension ClusterTests {
                 // Isolate one member from the coordinator.
                 try await group.awaitCommits()
                 let port = try cluster.node(coordinator).port
-                let lonely = [group.members[0]]
-                try await network.cut(users.lowerBound, from: port)
+                let isolated = [group.members[0]]
+                try await network.isolate(users.lowerBound, from: port)
                 try await group.awaitMembers(2)
-                let before = group.read(by: lonely).count
+                let before = group.read(by: isolated).count
                 try group.write(1_000)
                 try await group.awaitEveryLine()
-                #expect(group.read(by: lonely).count == before, "it reads what others have")
+                #expect(group.read(by: isolated).count == before, "it reads what others have")
                 try await network.heal(users.lowerBound, from: port)
                 try await group.awaitMembers(3)
                 try group.write(1_000)
                 try await group.finishWriting()
                 try await group.awaitEveryLine()
-                #expect(group.read(by: lonely).count > before)
+                #expect(group.read(by: isolated).count > before)
                 #expect(group.read().sorted() == Array(0..<group.lineCount))
             }
         }

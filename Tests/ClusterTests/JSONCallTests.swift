@@ -8,13 +8,13 @@ extension ClusterTests {
             _ method: String, _ json: String, broker: Int, on cluster: Cluster
         ) async throws -> CurlResponse {
             let early = ["LEADER_NOT_AVAILABLE", "UNKNOWN_TOPIC_OR_PARTITION"]
-            var answer = try await cluster.curl(method, json, broker: broker)
+            var response = try await cluster.curl(method, json, broker: broker)
             try await eventually("broker \(broker) knows the topic") {
-                guard let error = answer.error, early.contains(error) else { return true }
-                answer = try await cluster.curl(method, json, broker: broker)
+                guard let error = response.error, early.contains(error) else { return true }
+                response = try await cluster.curl(method, json, broker: broker)
                 return false
             }
-            return answer
+            return response
         }
 
         @Test func produceAndFetchWorkThroughEveryBroker() async throws {
@@ -23,24 +23,24 @@ extension ClusterTests {
                     "Admin/CreateTopic", #"{"name": "t", "partitions": 1, "replicationFactor": 3}"#)
                 #expect(created.status == 200, "\(created)")
                 for broker in 1...3 {
-                    let answer = try await call(
+                    let response = try await call(
                         "Broker/Produce",
                         """
                         {"topic": "t", "partition": 0, "acks": "ACKS_ALL", "records": [{
                           "key": {"text": "k"}, "value": {"text": "from \(broker)"},
                           "headers": [{"name": "h", "value": {"text": "x"}}]}]}
                         """, broker: broker, on: cluster)
-                    #expect(answer.status == 200, "\(answer)")
-                    let result = try #require((answer.body["results"] as? [[String: Any]])?.first)
-                    #expect(result["baseOffset"] as? String == "\(broker - 1)", "\(answer)")
+                    #expect(response.status == 200, "\(response)")
+                    let result = try #require((response.body["results"] as? [[String: Any]])?.first)
+                    #expect(result["baseOffset"] as? String == "\(broker - 1)", "\(response)")
                 }
                 for broker in 1...3 {
-                    let answer = try await call(
+                    let response = try await call(
                         "Broker/Fetch",
                         #"{"topic": "t", "partition": 0, "offset": "0", "maxWaitMs": 500}"#,
                         broker: broker, on: cluster)
-                    #expect(answer.body["highWatermark"] as? String == "3", "\(answer)")
-                    let records = try #require(answer.body["records"] as? [[String: Any]])
+                    #expect(response.body["highWatermark"] as? String == "3", "\(response)")
+                    let records = try #require(response.body["records"] as? [[String: Any]])
                     let values = records.map { ($0["value"] as? [String: Any])?["text"] as? String }
                     #expect(values == ["from 1", "from 2", "from 3"])
                     let first = try #require(records.first)

@@ -66,17 +66,17 @@ extension ClusterTests {
                 let lost = Set(before.filter { $0.value == second }.keys)
 
                 // Move one replica to that directory, and another one out of it.
-                let goes = try #require(before.first { $0.value == first }?.key)
+                let affected = try #require(before.first { $0.value == first }?.key)
                 try await cluster.millrace(
-                    "topic", "move-log", "t", "--partition", "\(goes)", "--broker", "1",
+                    "topic", "move-log", "t", "--partition", "\(affected)", "--broker", "1",
                     "--to", second)
-                #expect(try await directories(of: 1, in: cluster)[goes] == second)
+                #expect(try await directories(of: 1, in: cluster)[affected] == second)
                 try await cluster.millrace(
-                    "topic", "move-log", "t", "--partition", "\(goes)", "--broker", "1",
+                    "topic", "move-log", "t", "--partition", "\(affected)", "--broker", "1",
                     "--to", first)
-                let refusal = try await cluster.failure(
+                let rejection = try await cluster.failure(
                     "topic", "move-log", "t", "--partition", "0", "--broker", "1", "--to", "/none")
-                #expect(refusal.contains("LOG_DIR_NOT_FOUND"), "\(refusal)")
+                #expect(rejection.contains("LOG_DIR_NOT_FOUND"), "\(rejection)")
                 try await produce(200..<300, in: cluster)
 
                 // The directory fails while in use: no files can be created in it.

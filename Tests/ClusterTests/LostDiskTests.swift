@@ -45,7 +45,7 @@ extension ClusterTests {
                 "--ignore-formatted", in: cluster.directory)
         }
 
-        @Test func afterACrashOfAllBrokersNothingIsLostWithOneDisk() async throws {
+        @Test func losingOneDiskAfterAllBrokersCrashLosesNoRecords() async throws {
             try await Cluster.with(brokers: 3) { cluster in
                 try await cluster.millrace(
                     "topic", "create", "t", "--partitions", "6", "--replication-factor", "3")

@@ -43,7 +43,7 @@ extension ClusterTests {
         }
 
         /// Returns the number of stray logs that `millrace cluster` reports.
-        private func setAside(_ cluster: Cluster) async throws -> Int {
+        private func strayLogCount(_ cluster: Cluster) async throws -> Int {
             let nodes = try await cluster.millrace("cluster", as: Nodes.self).nodes
             return nodes.flatMap(\.problems).filter { $0.contains("stray logs are quarantined") }
                 .reduce(0) { $0 + (Int($1.prefix { $0 != " " }) ?? 0) }
@@ -80,7 +80,7 @@ extension ClusterTests {
                     try await produce(next..<next + 100, in: cluster)
                     #expect(try await consume(cluster) == lines(0..<next + 100))
                 }
-                #expect(try await setAside(cluster) == 0)
+                #expect(try await strayLogCount(cluster) == 0)
             }
         }
 
@@ -116,23 +116,23 @@ extension ClusterTests {
                     try cluster.restart(broker)
                 }
                 for broker in 1...3 { try await cluster.awaitRestarted(broker) }
-                #expect(try await setAside(cluster) == 12)
+                #expect(try await strayLogCount(cluster) == 12)
 
                 // A topic with the same name is created before the restore.
                 try await cluster.millrace("topic", "create", "t")
-                let refusal = try await cluster.failure("topic", "restore", "t")
-                #expect(refusal.contains("--as"), "\(refusal)")
+                let rejection = try await cluster.failure("topic", "restore", "t")
+                #expect(rejection.contains("--as"), "\(rejection)")
                 try await cluster.millrace("topic", "delete", "t")
                 let preview = try await cluster.millrace("topic", "restore", "t", "--dry-run")
                 #expect(preview.contains("Would restore"), "\(preview)")
-                #expect(try await setAside(cluster) == 12)
+                #expect(try await strayLogCount(cluster) == 12)
                 try await cluster.millrace("topic", "restore", "--all")
                 #expect(try await describe(cluster).topicId == before.topicId)
                 try await untilInSync(cluster)
                 #expect(try await consume(cluster) == lines(0..<400))
                 try await produce(400..<500, in: cluster)
                 #expect(try await consume(cluster) == lines(0..<500))
-                #expect(try await setAside(cluster) == 0)
+                #expect(try await strayLogCount(cluster) == 0)
             }
         }
     }

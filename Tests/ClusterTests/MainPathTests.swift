@@ -99,10 +99,10 @@ extension ClusterTests {
             let brokers = try cluster.nodes().filter { $0.role == "broker" }
             var records = 0
             for partition in 0..<6 {
-                let answer = try await cluster.curl(
+                let response = try await cluster.curl(
                     "Broker/Fetch",
                     #"{"topic": "lines", "partition": \#(partition), "offset": "0"}"#)
-                let text = try #require(answer.body["highWatermark"] as? String, "\(answer)")
+                let text = try #require(response.body["highWatermark"] as? String, "\(response)")
                 let highWatermark = try #require(Int64(text))
                 records += Int(highWatermark)
                 let copies = try brokers.map { broker in

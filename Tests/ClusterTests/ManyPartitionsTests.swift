@@ -14,7 +14,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func everyPartitionIsBackAfterARestart() async throws {
+        @Test func everyPartitionRecoversAfterARestart() async throws {
             try await Cluster.with(brokers: 3) { cluster in
                 try await cluster.millrace(
                     "topic", "create", "t", "--partitions", "\(Self.partitions)",

@@ -86,17 +86,17 @@ extension ClusterTests {
                 // Exported only with TLS; `Security` checks it.
                 used.remove("millrace_certificate_expiry_timestamp_seconds")
                 // Some metrics appear only after the first scan of disks and groups.
-                var lacking = 0.0
+                var missing = 0.0
                 try await eventually("everything is served that Deploy uses: \(used.sorted())") {
                     for node in nodes where node.id != 3 {
                         let page = try await get("/metrics", at: node.port, on: cluster)
                         used.subtract(names(in: page.text))
-                        lacking +=
+                        missing +=
                             value("millrace_cluster_under_replicated_partitions", in: page) ?? 0
                     }
                     return used.isEmpty
                 }
-                #expect(lacking > 0)
+                #expect(missing > 0)
             }
         }
 

@@ -60,7 +60,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func everyTopicCreatedWhileActiveControllersAreKilledIsThere() async throws {
+        @Test func createdTopicsSurviveKilledActiveControllers() async throws {
             try await Cluster.with(controllers: 3, brokers: 1) { cluster in
                 let before = try await cluster.quorum()
                 var names: [String] = []

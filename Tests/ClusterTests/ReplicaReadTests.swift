@@ -123,11 +123,11 @@ extension ClusterTests {
                 let leader = try #require(try await cluster.describe("t").partitions[0].leader)
                 for rack in 1...3 {
                     try await eventually("rack r\(rack) has a replica") {
-                        let answer = try await cluster.curl(
+                        let response = try await cluster.curl(
                             "Broker/Fetch", #"{"topic": "t", "offset": "0", "rack": "r\#(rack)"}"#,
                             broker: leader)
-                        return answer.status == 200
-                            && answer.body["preferredReadReplica"] as? Int
+                        return response.status == 200
+                            && response.body["preferredReadReplica"] as? Int
                                 == (rack == leader ? nil : rack)
                     }
                 }

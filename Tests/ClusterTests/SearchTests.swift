@@ -5,7 +5,7 @@ import Testing
 
 extension ClusterTests {
     @Suite struct SearchTests {
-        private struct Mistake: Error {}
+        private struct TestFailure: Error {}
 
         /// Writes orders 0 to 299 to topic `t`, with their numbers as keys.
         private func fill(_ cluster: Cluster, compression: String) async throws {
@@ -56,37 +56,37 @@ extension ClusterTests {
                 var offsets: [Int] = []
                 var next: String? = "0"
                 while let from = next {
-                    let answer = try await cluster.curl(
+                    let response = try await cluster.curl(
                         "Broker/Search",
                         #"{"topic":"t","headerName":"rest","maxHits":9,"maxHitBytes":16,"fromOffset":"\#(from)"}"#,
                         broker: 1 + offsets.count % 2)
-                    try #require(answer.status == 200, "\(answer)")
-                    for hit in answer.body["hits"] as? [[String: Any]] ?? [] {
+                    try #require(response.status == 200, "\(response)")
+                    for hit in response.body["hits"] as? [[String: Any]] ?? [] {
                         let record = try #require(hit["record"] as? [String: Any])
                         let text = (record["value"] as? [String: String])?["text"]
                         #expect(text?.hasPrefix(#"{"orde"#) == true)
                         #expect(hit["truncated"] as? Bool == true)
                         offsets.append(try #require(Int(record["offset"] as? String ?? "")))
                     }
-                    next = answer.body["nextOffset"] as? String
-                    #expect((answer.body["remainingBytes"] as? String == "0") == (next == nil))
+                    next = response.body["nextOffset"] as? String
+                    #expect((response.body["remainingBytes"] as? String == "0") == (next == nil))
                 }
                 #expect(offsets.count > 50 && offsets == Array(0..<offsets.count))
-                let mistakes = [
+                let invalidFields = [
                     #""jsonValue":"1""#, #""headerValue":{"text":"x"}"#, #""key":{"json":1}"#,
                     #""fromOffset":"-9223372036854775808""#, #""fromTime":"2","toTime":"1""#,
                     #""text":"\#(String(repeating: "x", count: 20_000))""#,
                 ]
-                for fields in mistakes {
-                    let answer = try await cluster.curl(
+                for fields in invalidFields {
+                    let response = try await cluster.curl(
                         "Broker/Search", #"{"topic":"t",\#(fields)}"#)
-                    #expect(answer.error == "INVALID_REQUEST", "\(answer)")
+                    #expect(response.error == "INVALID_REQUEST", "\(response)")
                 }
                 let far = "9223372036854775807"
                 for field in ["fromOffset", "toOffset", "fromTime", "toTime", "maxScanBytes"] {
-                    let answer = try await cluster.curl(
+                    let response = try await cluster.curl(
                         "Broker/Search", #"{"topic":"t","\#(field)":"\#(far)"}"#)
-                    #expect(answer.status == 200, "\(answer)")
+                    #expect(response.status == 200, "\(response)")
                 }
             }
         }
@@ -109,10 +109,10 @@ extension ClusterTests {
                         .hits.map(\.record.text)
                     }
                     let producer = try TransactionalProducer(client: client, transactionalID: "p")
-                    await #expect(throws: Mistake.self) {
+                    await #expect(throws: TestFailure.self) {
                         try await producer.transaction { transaction in
                             try await transaction.send(record("aborted"))
-                            throw Mistake()
+                            throw TestFailure()
                         }
                     }
                     _ = try await producer.transaction { try await $0.submit(record("committed")) }

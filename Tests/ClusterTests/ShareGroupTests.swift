@@ -112,7 +112,7 @@ extension ClusterTests {
                         try await !cluster.millrace("cluster").contains("blocked")
                     }
                     try await cluster.crash(broker: 1)
-                    let description = try await Admin(client: client).describeQueue("q")
+                    let description = try await Admin(client: client).describeShareGroup("q")
                     #expect(
                         description.partitions.map(\.blockedByKey) == [12_000]
                             && description.blocked.isEmpty)
@@ -156,14 +156,15 @@ extension ClusterTests {
                     }
                     #expect(try await task.value == [1, 2])
                     #expect(
-                        try await Admin(client: client).describeQueue("mailers").partitions.map(
-                            \.startOffset) == [1])
+                        try await Admin(client: client).describeShareGroup("mailers").partitions
+                            .map(
+                                \.startOffset) == [1])
                 }
             }
         }
 
         @Test(.enabled(if: RunningProcess.python != nil))
-        func aWorkerInPythonAndOneOfCurlShareAPartition() async throws {
+        func pythonAndCurlWorkersShareAPartition() async throws {
             let examples = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
                 .appendingPathComponent("../../Protocols/examples").standardizedFileURL
             try await Cluster.with(settings: Cluster.smallInternalTopics) { cluster in
@@ -182,8 +183,8 @@ extension ClusterTests {
                 try await eventually(within: .seconds(90), "both have worked") {
                     count += 1
                     let json = #"{"topic": "t", "records": [{"value": {"text": "\#(count)"}}]}"#
-                    let answer = try await cluster.curl("Broker/Produce", json)
-                    #expect(answer.status == 200)
+                    let response = try await cluster.curl("Broker/Produce", json)
+                    #expect(response.status == 200)
                     return workers.allSatisfy { !$0.output.isEmpty }
                 }
                 func values() -> [Int] {

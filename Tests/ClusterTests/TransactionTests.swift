@@ -6,7 +6,7 @@ import Testing
 extension ClusterTests {
     /// Transactions through the library, the command line and curl.
     @Suite struct TransactionTests {
-        private struct Mistake: Error {}
+        private struct TestFailure: Error {}
 
         private func code(of body: () async throws -> Void) async -> MillraceError.Code? {
             do { try await body() } catch { return (error as? MillraceError)?.code }
@@ -30,10 +30,10 @@ extension ClusterTests {
                             ProducerRecord(topic: "accounts", key: "bob", value: "+5"))
                     }
                     // end
-                    await #expect(throws: Mistake.self) {
+                    await #expect(throws: TestFailure.self) {
                         try await producer.transaction { transaction in
                             try await transaction.send(record("aborted"))
-                            throw Mistake()
+                            throw TestFailure()
                         }
                     }
 
@@ -53,14 +53,14 @@ extension ClusterTests {
                     // Another process commits the prepared transaction; repeating that must not affect the next one.
                     let prepared = try #require(
                         try await producer.prepare { try await $0.submit(record("resumed")) })
-                    let heir = try TransactionalProducer(
+                    let successor = try TransactionalProducer(
                         client: client, transactionalID: "transfers-1")
-                    try await heir.commit(prepared)
+                    try await successor.commit(prepared)
                     try await producer.commit(prepared)
                     let zombie = try #require(
                         try await producer.prepare { try await $0.submit(record("zombie")) })
-                    try await heir.commit(prepared)
-                    try await heir.transaction { _ = try await $0.submit(record("heir")) }
+                    try await successor.commit(prepared)
+                    try await successor.transaction { _ = try await $0.submit(record("heir")) }
                     #expect(await code { try await producer.commit(zombie) } == .producerFenced)
                     #expect(
                         await code { try await producer.transaction { _ in } } == .producerFenced)
@@ -76,16 +76,17 @@ extension ClusterTests {
             }
         }
 
-        @Test func curlAppendsOnlyIfAndInTransactions() async throws {
+        @Test func curlAppendsConditionallyAndInTransactions() async throws {
             try await Cluster.with(brokers: 2, settings: Cluster.smallInternalTopics) { cluster in
                 try await cluster.millrace("topic", "create", "t", "--partitions", "1")
                 // Use each broker in turn, so that some requests are forwarded.
-                var turn = 0
-                func produce(_ value: String, _ terms: String) async throws -> CurlResponse {
-                    turn += 1
+                var requestCount = 0
+                func produce(_ value: String, _ options: String) async throws -> CurlResponse {
+                    requestCount += 1
                     let json =
-                        #"{"topic": "t", "partition": 0, \#(terms), "records": [{"value": {"text": "\#(value)"}}]}"#
-                    return try await cluster.curl("Broker/Produce", json, broker: 1 + turn % 2)
+                        #"{"topic": "t", "partition": 0, \#(options), "records": [{"value": {"text": "\#(value)"}}]}"#
+                    return try await cluster.curl(
+                        "Broker/Produce", json, broker: 1 + requestCount % 2)
                 }
                 try await eventually("the first is written") {
                     try await produce("first", #""expectedEndOffset": 0"#).status == 200

@@ -39,7 +39,7 @@ import Testing
         SystemdNotifier.notify("READY=1", at: "@" + name)
         var bytes = [UInt8](repeating: 0, count: 64)
         let count = recv(descriptor, &bytes, 64, Int32(MSG_DONTWAIT))
-        let told = String(decoding: bytes.prefix(max(0, count)), as: UTF8.self)
-        #expect(told == "READY=1")
+        let notification = String(decoding: bytes.prefix(max(0, count)), as: UTF8.self)
+        #expect(notification == "READY=1")
     }
 }

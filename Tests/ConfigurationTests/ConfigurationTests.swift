@@ -18,7 +18,7 @@ private func load(
 }
 
 /// Returns the startup error message, or "started" if the configuration is valid.
-private func complaint(
+private func errorMessage(
     _ properties: String?, environment: [String: String] = [:], set overrides: [String] = []
 ) -> String {
     do throws(ConfigurationError) {
@@ -54,7 +54,7 @@ private func complaint(
         for configuration in configurations {
             #expect(!configuration.requiresNodeAuthentication && configuration.origins[new] != nil)
         }
-        #expect(complaint(broker + "\(old)=false\n\(new)=true").contains("was already set"))
+        #expect(errorMessage(broker + "\(old)=false\n\(new)=true").contains("was already set"))
     }
 
     @Test func keysAreListedInDeclarationOrder() {
@@ -95,7 +95,7 @@ private func complaint(
         let settings = try load(broker + "log.retention.hours=2").settings
         #expect(settings.first { $0.key.name == "log.retention.ms" }?.value == "7200000")
         #expect(
-            complaint(broker + "log.retention.minutes=0")
+            errorMessage(broker + "log.retention.minutes=0")
                 == "a.properties:4: log.retention.minutes must not be 0, which would delete all "
                 + "records; use -1 for no limit")
     }
@@ -106,7 +106,8 @@ private func complaint(
                 + "log.cleanup.policy=compact, delete\nlog.message.timestamp.type=LogAppendTime\n")
         #expect(configuration.cleanupPolicy == [.compact, .delete])
         #expect(configuration.timestampType == .append)
-        #expect(complaint(broker + "log.cleanup.policy=compact,burn").contains("delete, compact"))
+        #expect(
+            errorMessage(broker + "log.cleanup.policy=compact,burn").contains("delete, compact"))
     }
 
     @Test func aControllerAdvertisesItsListenerByDefault() throws {
@@ -155,7 +156,7 @@ private func complaint(
         let key = "max.connections.per.ip.overrides="
         let limits = try load(broker, set: [key + "proxy:200, 10.0.0.7:0,[::1]:5"])
         #expect(limits.maxConnectionsByHost == ["proxy": 200, "10.0.0.7": 0, "::1": 5])
-        #expect(complaint(broker, set: [key + "proxy"]).contains("host:count"))
+        #expect(errorMessage(broker, set: [key + "proxy"]).contains("host:count"))
     }
 
     @Test func everyKeyIsDeclaredOnceAndExplained() {
@@ -169,7 +170,7 @@ private func complaint(
             "MILLRACE_BOOTSTRAP": "localhost:9092", "MILLRACE_SERVICE_HOST": "10.0.0.1",
             "MILLRACE_PORT_9092_TCP": "tcp://10.0.0.1:9092", "PATH": "/bin",
         ]
-        #expect(complaint(broker, environment: environment) == "started")
+        #expect(errorMessage(broker, environment: environment) == "started")
     }
 }
 
@@ -196,7 +197,7 @@ private func complaint(
         #expect(entries.map(\.value) == ["1", "2"])
     }
 
-    @Test func anythingIsReadOrRefusedWithoutACrash() {
+    @Test func arbitraryInputNeverCrashesTheParser() {
         var generator = SeededGenerator(seed: 7)
         let alphabet = Array("ab=:\\#! \t\n\ru0é")
         for _ in 0..<2_000 {
@@ -207,21 +208,21 @@ private func complaint(
     }
 }
 
-@Suite struct Mistakes {
+@Suite struct InvalidSettings {
     @Test func anUnknownKeyNamesFileLineAndTheNearestKey() {
         #expect(
-            complaint(broker + "brokr.rack=a")
+            errorMessage(broker + "brokr.rack=a")
                 == "a.properties:4: unknown key 'brokr.rack'; did you mean 'broker.rack'?")
         #expect(
-            complaint(broker + "zookeeper.connect=a")
+            errorMessage(broker + "zookeeper.connect=a")
                 == "a.properties:4: unknown key 'zookeeper.connect'; remove it "
                 + "(`millrace config` lists every key)")
         #expect(
-            complaint(broker, environment: ["MILLRACE_FLUSH_M": "1"])
+            errorMessage(broker, environment: ["MILLRACE_FLUSH_M": "1"])
                 == "environment variable MILLRACE_FLUSH_M: unknown key 'MILLRACE_FLUSH_M'; "
                 + "did you mean 'MILLRACE_FLUSH_MS'?")
         #expect(
-            complaint(broker, set: ["node.di=1"])
+            errorMessage(broker, set: ["node.di=1"])
                 == "--set node.di=1: unknown key 'node.di'; did you mean 'node.id'?")
     }
 
@@ -255,33 +256,33 @@ private func complaint(
             ("log.dirs=", "comma-separated directories"),
             ("num.partitions=0", "an integer from 1 to 100000"),
         ])
-    func aBadValueSaysWhatToUse(setting: String, expected: String) {
+    func anInvalidValueErrorNamesTheValidValues(setting: String, expected: String) {
         let parts = setting.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         #expect(
-            complaint(setting + "\n")
+            errorMessage(setting + "\n")
                 == "a.properties:1: \(parts[0]) can't be '\(parts[1])'; use \(expected)")
     }
 
     @Test func aLineWithoutAValueAndASettingGivenTwiceAreRefused() {
         #expect(
-            complaint(broker + "broker.rack")
+            errorMessage(broker + "broker.rack")
                 == "a.properties:4: 'broker.rack' is not a setting; write key=value")
         #expect(
-            complaint(broker + "node.id=2")
+            errorMessage(broker + "node.id=2")
                 == "a.properties:4: 'node.id' was already set in line 2; remove one of the two")
         #expect(
-            complaint(broker, set: ["flush.ms"])
+            errorMessage(broker, set: ["flush.ms"])
                 == "--set flush.ms: 'flush.ms' is not a setting; write key=value")
     }
 
     @Test func settingsWithoutADefaultAreRequired() {
-        #expect(complaint("node.id=1").hasPrefix("process.roles is not set; set "))
-        #expect(complaint("process.roles=broker").hasPrefix("node.id is not set; set "))
+        #expect(errorMessage("node.id=1").hasPrefix("process.roles is not set; set "))
+        #expect(errorMessage("process.roles=broker").hasPrefix("node.id is not set; set "))
         #expect(
-            complaint("process.roles=broker\nnode.id=1")
+            errorMessage("process.roles=broker\nnode.id=1")
                 .hasPrefix("controller.quorum.bootstrap.servers is not set; list "))
         #expect(
-            complaint(
+            errorMessage(
                 "process.roles=controller\nnode.id=1\ncontroller.quorum.bootstrap.servers=a:1"
             ).hasPrefix("listeners is not set; set "))
     }
@@ -308,8 +309,8 @@ private func complaint(
                 "sasl.oauthbearer.jwks.endpoint.url would accept tokens"
             ),
         ])
-    func settingsThatContradictEachOtherStopTheStart(setting: String, problem: String) {
-        let line = complaint(broker + setting)
+    func conflictingSettingsFailStartup(setting: String, problem: String) {
+        let line = errorMessage(broker + setting)
         #expect(line.contains(": \(problem)"), "\(line)")
         #expect(!line.contains("\n"))
     }
@@ -317,13 +318,13 @@ private func complaint(
     @Test func aControllerHasToBeReachable() {
         let controller =
             "process.roles=controller\nnode.id=1\ncontroller.quorum.bootstrap.servers=a:1\n"
-        #expect(complaint(controller + "listeners=b:9093") == "started")
+        #expect(errorMessage(controller + "listeners=b:9093") == "started")
         #expect(
-            complaint(controller + "listeners=b:0")
+            errorMessage(controller + "listeners=b:0")
                 == "a.properties:4: controller 1 can't advertise port 0; "
                 + "choose a port, such as 9093")
         #expect(
-            complaint(
+            errorMessage(
                 "process.roles=broker\nnode.id=1\ncontroller.quorum.bootstrap.servers=a:1,a:1"
             ).hasPrefix("a.properties:3: controller.quorum.bootstrap.servers lists a:1 twice"))
     }

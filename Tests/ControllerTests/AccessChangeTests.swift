@@ -60,7 +60,9 @@ import Testing
         try cluster.raiseLevel(to: 6)
         cluster.commit(try cluster.state.alterAccess(allChanges(of: "Kate"), saltKey: [1]))
         for change in allChanges(of: "\u{212a}ate") {
-            #expect(refusal { _ = try cluster.state.alterAccess([change]) } == .unsupportedVersion)
+            #expect(
+                thrownErrorCode { _ = try cluster.state.alterAccess([change]) }
+                    == .unsupportedVersion)
         }
         #expect(cluster.image.access.saltKey == nil)
         try cluster.raiseLevel(to: MetadataFeatures.bytewisePrincipals)
@@ -73,7 +75,9 @@ import Testing
         try cluster.raiseLevel(to: MetadataFeatures.bytewisePrincipals)
         cluster.commit(try cluster.state.alterAccess(changes, saltKey: [1]))
         cluster.commit(try cluster.state.alterAccess(changes, saltKey: [2]))
-        #expect(refusal { _ = try cluster.state.alterAccess([.saltKey([3])]) } == .invalidRequest)
+        #expect(
+            thrownErrorCode { _ = try cluster.state.alterAccess([.saltKey([3])]) }
+                == .invalidRequest)
         let records = try Array(cluster.image.snapshotRecords()).map {
             try MetadataRecord(decoding: $0.encoded())
         }
@@ -92,6 +96,6 @@ import Testing
         var cluster = TestCluster()
         try cluster.raiseLevel(to: 6)
         let bad = changes + [.roles(user: "ANONYMOUS", ["r"])]
-        #expect(refusal { _ = try cluster.state.alterAccess(bad) } == .invalidRequest)
+        #expect(thrownErrorCode { _ = try cluster.state.alterAccess(bad) } == .invalidRequest)
     }
 }

@@ -44,7 +44,7 @@ import Testing
         return try #require(entries.first)
     }
 
-    @Test mutating func valuesAreSetAndGoBackToTheirDefault() throws {
+    @Test mutating func valuesAreSetAndResetToTheirDefault() throws {
         try alter(.topic("t"), "retention.ms", .set("5"))
         #expect(cluster.image.settings(of: .topic("t")).retention == .milliseconds(5))
         try alter(.topic("t"), "retention.ms", .delete)
@@ -77,7 +77,7 @@ import Testing
     @Test mutating func oneInvalidChangeRejectsAll() throws {
         let image = cluster.image
         #expect(
-            refusal {
+            thrownErrorCode {
                 _ = try cluster.state.alterConfigs(
                     of: .topic("t"),
                     [
@@ -86,7 +86,7 @@ import Testing
                     ])
             } == .invalidConfig)
         #expect(
-            refusal {
+            thrownErrorCode {
                 _ = try cluster.state.alterConfigs(
                     of: .topic("t"),
                     [
@@ -114,14 +114,14 @@ import Testing
 
     @Test func unknownTopicsAndBrokersAreNamed() {
         #expect(
-            refusal { _ = try cluster.state.alterConfigs(of: .topic("u"), []) }
+            thrownErrorCode { _ = try cluster.state.alterConfigs(of: .topic("u"), []) }
                 == .unknownTopicOrPartition)
         #expect(
-            refusal { _ = try cluster.state.alterConfigs(of: .broker(9), []) }
+            thrownErrorCode { _ = try cluster.state.alterConfigs(of: .broker(9), []) }
                 == .brokerIDNotRegistered)
     }
 
-    @Test mutating func minimumAboveTheReplicationFactorIsAContradiction() throws {
+    @Test mutating func minISRAboveTheReplicationFactorIsRejected() throws {
         try alter(.clusterDefault, "default.replication.factor", .set("2"))
         #expect(
             refused(.clusterDefault, "min.insync.replicas", .set("3"))
@@ -206,7 +206,7 @@ import Testing
 
     // MARK: Consequences
 
-    @Test("L19") mutating func lowerMinimumEndsTheEligibilityOfReplicasOutsideTheIsr() throws {
+    @Test("L19") mutating func lowerMinISRClearsTheELR() throws {
         cluster.kill(2)
         cluster.kill(3)
         #expect(try cluster.partition("t").eligibleLeaderReplicas == [3])
@@ -220,7 +220,7 @@ import Testing
         #expect(try cluster.partition("t").eligibleLeaderReplicas == [])
     }
 
-    @Test mutating func lowerMinimumOfTheClusterSparesTopicsWithTheirOwn() throws {
+    @Test mutating func lowerClusterMinISRSkipsTopicsWithAnOverride() throws {
         try cluster.create(
             "own", configs: ["min.insync.replicas": "2"], assignments: [[1, 2, 3]])
         cluster.kill(2)
@@ -276,7 +276,7 @@ import Testing
         #expect(try cluster.partition("clean").leader == nil)
     }
 
-    @Test mutating func bigChangeKeepsItsOrder() throws {
+    @Test mutating func largeChangeKeepsItsRecordOrder() throws {
         let all = Array(repeating: [1, 2, 3] as [NodeID], count: 20)
         try cluster.create("big", assignments: all)
         cluster.kill(2)

@@ -21,7 +21,7 @@ import Testing
 
     @Test func fencingComesLast() throws {
         var cluster = try cluster()
-        let decision = cluster.state.brokerGone(1, epoch: cluster.epoch(1))
+        let decision = cluster.state.fenceDeadBroker(1, epoch: cluster.epoch(1))
         let result = try #require(decision)
         #expect(result.batches.count > 5)
         #expect(
@@ -34,7 +34,7 @@ import Testing
 
     @Test func eachBatchKeepsItsSize() throws {
         var cluster = try cluster()
-        let decision = cluster.state.brokerGone(1, epoch: cluster.epoch(1))
+        let decision = cluster.state.fenceDeadBroker(1, epoch: cluster.epoch(1))
         let result = try #require(decision)
         for batch in result.batches {
             #expect(batch.reduce(0) { $0 + $1.encoded().count } <= 500)
@@ -48,7 +48,7 @@ import Testing
         func result(_ cluster: inout TestCluster) throws -> [[MetadataRecord]] {
             switch command {
             case "fence":
-                return cluster.state.brokerGone(id, epoch: cluster.epoch(id))?.batches ?? []
+                return cluster.state.fenceDeadBroker(id, epoch: cluster.epoch(id))?.batches ?? []
             case "register":
                 cluster.now = cluster.now + .seconds(4)
                 let request = cluster.request(id)
@@ -63,14 +63,16 @@ import Testing
         let batches = try result(&full)
         #expect(batches.count > 3)
         for kept in 0...batches.count {
-            var cut = cluster
-            try cut.commitAndFailOver(Array(batches.prefix(kept)))
+            var truncated = cluster
+            try truncated.commitAndFailOver(Array(batches.prefix(kept)))
             // Broker 1 either turns out to be alive or never returns.
-            var dead = cut
-            if cut.isFenced(id) == false, cut.image.isActive(id) { try cut.heartbeat(id) }
-            if kept < batches.count { #expect(try cut.partition("single", 29).leader == id) }
+            var dead = truncated
+            if truncated.isFenced(id) == false, truncated.image.isActive(id) {
+                try truncated.heartbeat(id)
+            }
+            if kept < batches.count { #expect(try truncated.partition("single", 29).leader == id) }
             for number in 0..<Self.partitions {
-                #expect(try cut.partition("t", Int32(number)).leader != nil)
+                #expect(try truncated.partition("t", Int32(number)).leader != nil)
             }
             try dead.pass(.seconds(4), alive: [2, 3])
             #expect(dead.isFenced(id) == true)
@@ -87,15 +89,15 @@ import Testing
             HeartbeatRequest(broker: 1, epoch: cluster.epoch(1), appliedOffset: 10_000),
             now: cluster.now)
         #expect(result.batches.count > 3)
-        var cut = cluster
-        try cut.commitAndFailOver([result.batches[0]])
-        #expect(cut.isFenced(1) == false)
-        #expect(cut.image.leaderCount(of: 1) == Self.partitions)
+        var truncated = cluster
+        try truncated.commitAndFailOver([result.batches[0]])
+        #expect(truncated.isFenced(1) == false)
+        #expect(truncated.image.leaderCount(of: 1) == Self.partitions)
     }
 
     @Test func oversizedAtomicChangeIsRejected() throws {
         var cluster = try cluster()
-        #expect(refusal { try cluster.create("u", partitions: 30) } == .recordListTooLarge)
+        #expect(thrownErrorCode { try cluster.create("u", partitions: 30) } == .recordListTooLarge)
         try cluster.create("u", partitions: 2)
     }
 

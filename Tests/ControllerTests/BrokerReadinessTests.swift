@@ -31,7 +31,7 @@ import Testing
 
     @Test mutating func aClusterThatStartsColdHasLeadersBeforeItsBrokersAreReady() throws {
         for id in [1, 2, 3] as [NodeID] { test.kill(id) }
-        test.isCut = { _, _ in true }
+        test.isUnreachable = { _, _ in true }
         for id in [1, 2, 3] as [NodeID] { try test.start(id) }
         test.cluster.now = test.cluster.now + .seconds(1)
         for id in [2, 3] as [NodeID] {
@@ -39,7 +39,7 @@ import Testing
         }
         test.cluster.commit(test.cluster.state.electByLogs(now: test.cluster.now))
         #expect(leader != nil)
-        test.isCut = { _, _ in false }
+        test.isUnreachable = { _, _ in false }
         try test.run(for: .seconds(12))
         #expect(test.ready == [1, 2, 3])
     }
@@ -50,17 +50,17 @@ import Testing
         try test.run(for: .seconds(1))
         #expect(test.ready == [3])
         // The probes of its peers are dropped, and have not timed out yet.
-        test.unanswered = [3]
+        test.pendingProbes = [3]
         for id in [1, 2] as [NodeID] { try test.start(id) }
         try test.run(for: .seconds(1))
         #expect(!test.cluster.state.readiness.mayLead(3, in: test.cluster.image))
-        test.unanswered = []
+        test.pendingProbes = []
         try test.run(for: .seconds(1))
         #expect(test.cluster.state.readiness.mayLead(3, in: test.cluster.image))
     }
 
     @Test mutating func anUnreachableBrokerLeadsOnlyAfterItHasBeenReachedForAWhile() throws {
-        test.isCut = { $1 == 3 }
+        test.isUnreachable = { $1 == 3 }
         try restart(3)
         try test.run(for: .seconds(30))
         #expect(leader == 2 && test.ready == [1, 2])
@@ -71,7 +71,7 @@ import Testing
         try test.cluster.create("new", assignments: [[3, 1]])
         #expect(try test.cluster.partition("new").leader == 1)
 
-        test.isCut = { _, _ in false }
+        test.isUnreachable = { _, _ in false }
         try test.run(for: .seconds(9))
         #expect(leader == 2 && test.ready == [1, 2] && test.problems.isEmpty)
         try test.run(for: .seconds(7))
@@ -83,15 +83,15 @@ import Testing
     {
         try restart(3)
         try test.run(for: .seconds(8))
-        test.isCut = { $0 == 1 && $1 == 3 }
+        test.isUnreachable = { $0 == 1 && $1 == 3 }
         try test.run(for: .seconds(20))
-        test.isCut = { _, _ in false }
+        test.isUnreachable = { _, _ in false }
         try test.run(for: .seconds(8))
         #expect(leader == 2 && test.ready == [1, 2])
     }
 
     @Test mutating func oneFaultyPeerDoesNotKeepABrokerUnreadyForever() throws {
-        test.isCut = { $0 == 1 && $1 == 3 }
+        test.isUnreachable = { $0 == 1 && $1 == 3 }
         try restart(3)
         try test.run(for: .seconds(120))
         #expect(test.ready == [1, 2])
@@ -107,7 +107,7 @@ import Testing
         func yieldsToBroker3(_ leader: NodeID, _ readiness: BrokerReadiness) -> Bool {
             var state = state
             state.leader = leader
-            var update = PartitionUpdate(
+            var update = PartitionLeaderElection(
                 id: TopicPartition(topic: topic.id, partition: 0), state: state,
                 minInSyncReplicas: 2)
             update.prefersFirstReplica = true
@@ -120,7 +120,7 @@ import Testing
         #expect(!yieldsToBroker3(1, unproven))
         #expect(yieldsToBroker3(2, unproven))
 
-        test.isCut = { $1 != 1 }
+        test.isUnreachable = { $1 != 1 }
         try test.run(for: .seconds(1))
         let failing = test.cluster.state.readiness
         #expect(failing.rank(of: 2) == .failing && failing.rank(of: 3) == .failing)
@@ -136,7 +136,7 @@ import Testing
     }
 
     @Test mutating func aLeaderThatBecomesUnreachableIsReplacedAndStaysInSync() throws {
-        test.isCut = { $1 == 3 }
+        test.isUnreachable = { $1 == 3 }
         try test.run(for: .seconds(2))
         #expect(leader == 3)
         try test.run(for: .seconds(20))
@@ -147,21 +147,21 @@ import Testing
     @Test mutating func anUnreachableLeaderThatIsAloneInTheISRIsReplacedFromTheELR() throws {
         try test.cluster.create("alone", assignments: [[3]])
         test.cluster.commit(try test.cluster.alter("t", isr: [3]))
-        test.isCut = { $1 == 3 }
+        test.isUnreachable = { $1 == 3 }
         try test.run(for: .seconds(5))
         #expect(leader == 2)
         #expect(try test.cluster.partition("alone").leader == 3)
     }
 
     @Test mutating func isolatedBrokerDoesNotMakeTheOthersUnready() throws {
-        test.isCut = { $0 == 1 || $1 == 1 }
+        test.isUnreachable = { $0 == 1 || $1 == 1 }
         try restart(3)
         try test.run(for: .seconds(20))
         #expect(leader == 3 && test.ready == [2, 3])
     }
 
     @Test mutating func leadersStayWhereNoBrokerReachesAnother() throws {
-        test.isCut = { _, _ in true }
+        test.isUnreachable = { _, _ in true }
         try test.run(for: .seconds(20))
         #expect(leader == 3 && test.ready.isEmpty)
     }

@@ -30,14 +30,14 @@ import Testing
         var cluster = try TestCluster(brokers: 1)
         let epoch = cluster.epoch(1)
         let intruder = cluster.request(1)
-        #expect(refusal { try cluster.register(intruder) } == .brokerNotAvailable)
+        #expect(thrownErrorCode { try cluster.register(intruder) } == .brokerNotAvailable)
         // It may have just died, and its last heartbeat may arrive late.
         for _ in 0..<3 {
             try cluster.heartbeat(1)
-            #expect(refusal { try cluster.register(intruder) } == .brokerNotAvailable)
+            #expect(thrownErrorCode { try cluster.register(intruder) } == .brokerNotAvailable)
         }
         try cluster.pass(.milliseconds(1100), alive: [1])
-        #expect(refusal { try cluster.register(intruder) } == .duplicateBrokerRegistration)
+        #expect(thrownErrorCode { try cluster.register(intruder) } == .duplicateBrokerRegistration)
         #expect(cluster.epoch(1) == epoch)
         #expect(cluster.isFenced(1) == false)
         try cluster.pass(.milliseconds(3100))
@@ -59,17 +59,17 @@ import Testing
         cluster.kill(1)
         try cluster.register(cluster.request(1))
         let records = cluster.log.count
-        let code = refusal {
+        let code = thrownErrorCode {
             _ = try cluster.state.heartbeat(
                 HeartbeatRequest(broker: 1, epoch: stale, appliedOffset: 99), now: cluster.now)
         }
         #expect(code == .staleBrokerEpoch)
         #expect(
-            refusal {
+            thrownErrorCode {
                 _ = try cluster.state.alterPartition(
                     AlterPartitionRequest(broker: 1, epoch: stale, changes: []))
             } == .staleBrokerEpoch)
-        #expect(cluster.state.brokerGone(1, epoch: stale) == nil)
+        #expect(cluster.state.fenceDeadBroker(1, epoch: stale) == nil)
         #expect(cluster.log.count == records)
         #expect(cluster.isFenced(1) == true)
     }
@@ -136,7 +136,7 @@ import Testing
         try cluster.failOver()
         try cluster.pass(.milliseconds(2900))
         #expect(cluster.isFenced(1) == false)
-        #expect(refusal { try cluster.register(cluster.request(1)) } == .brokerNotAvailable)
+        #expect(thrownErrorCode { try cluster.register(cluster.request(1)) } == .brokerNotAvailable)
         try cluster.pass(.milliseconds(200), alive: [2])
         #expect(cluster.isFenced(1) == true)
         #expect(cluster.isFenced(2) == false)
@@ -150,14 +150,15 @@ import Testing
         let successor = cluster.request(1)
         for _ in 0..<20 {
             try cluster.pass(.seconds(2), alive: [2])
-            #expect(refusal { try cluster.register(successor) } == .brokerNotAvailable)
+            #expect(thrownErrorCode { try cluster.register(successor) } == .brokerNotAvailable)
             // Each controller still recognizes a live duplicate.
             let intruder = cluster.request(2)
-            #expect(refusal { try cluster.register(intruder) } == .brokerNotAvailable)
+            #expect(thrownErrorCode { try cluster.register(intruder) } == .brokerNotAvailable)
             try cluster.failOver()
-            #expect(refusal { try cluster.register(intruder) } == .brokerNotAvailable)
+            #expect(thrownErrorCode { try cluster.register(intruder) } == .brokerNotAvailable)
             try cluster.pass(.milliseconds(1200), alive: [2])
-            #expect(refusal { try cluster.register(intruder) } == .duplicateBrokerRegistration)
+            #expect(
+                thrownErrorCode { try cluster.register(intruder) } == .duplicateBrokerRegistration)
             try cluster.failOver()
         }
         try cluster.pass(.milliseconds(3100), alive: [2])
@@ -170,12 +171,12 @@ import Testing
         var cluster = TestCluster()
         var foreign = cluster.request(1)
         foreign.clusterID = "elsewhere"
-        #expect(refusal { try cluster.register(foreign) } == .inconsistentClusterID)
-        #expect(refusal { try cluster.register(cluster.request(100)) } == .invalidRequest)
-        #expect(refusal { try cluster.register(cluster.request(-1)) } == .invalidRequest)
+        #expect(thrownErrorCode { try cluster.register(foreign) } == .inconsistentClusterID)
+        #expect(thrownErrorCode { try cluster.register(cluster.request(100)) } == .invalidRequest)
+        #expect(thrownErrorCode { try cluster.register(cluster.request(-1)) } == .invalidRequest)
         var nowhere = cluster.request(1)
         nowhere.port = 70_000
-        #expect(refusal { try cluster.register(nowhere) } == .invalidRequest)
-        #expect(refusal { try cluster.heartbeat(1) } == .brokerIDNotRegistered)
+        #expect(thrownErrorCode { try cluster.register(nowhere) } == .invalidRequest)
+        #expect(thrownErrorCode { try cluster.heartbeat(1) } == .brokerIDNotRegistered)
     }
 }

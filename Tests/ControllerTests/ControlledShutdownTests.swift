@@ -48,7 +48,7 @@ import Testing
         #expect(try cluster.partition("t").leader == 1)
     }
 
-    @Test func stoppingBrokerGetsNoNewReplicasWhereEnoughOthersServe() throws {
+    @Test func stoppingBrokerGetsNoNewReplicasIfEnoughOthersAreActive() throws {
         var cluster = try TestCluster(brokers: 4)
         try cluster.heartbeat(1, wantsShutdown: true)
         try cluster.create("t", partitions: 4)

@@ -124,7 +124,7 @@ import Testing
                 [FeatureUpdate(name: "metadata.versoin", level: 1)], reported: ReportedLevels())
         }
         #expect(try #require(unknown).contains("did you mean 'metadata.version'"))
-        let twice = refusal {
+        let twice = thrownErrorCode {
             _ = try cluster.state.updateFeatures(
                 [FeatureUpdate(name: name), FeatureUpdate(name: name)], reported: ReportedLevels())
         }
@@ -146,10 +146,10 @@ import Testing
         var cluster = try cluster()
         try cluster.raiseLevel(to: 7)
         #expect(
-            refusal { try cluster.register(cluster.request(3, levels: 1...6)) }
+            thrownErrorCode { try cluster.register(cluster.request(3, levels: 1...6)) }
                 == .unsupportedVersion)
         #expect(
-            refusal { try cluster.register(cluster.request(3, levels: 8...9)) }
+            thrownErrorCode { try cluster.register(cluster.request(3, levels: 8...9)) }
                 == .unsupportedVersion)
         try cluster.register(cluster.request(3, levels: 7...8))
     }

@@ -37,7 +37,7 @@ import Testing
         test.cluster.commit(try test.cluster.state.reassign(requests))
     }
 
-    @Test mutating func itGrowsWithTheClusterUpToThreeReplicas() throws {
+    @Test mutating func replicationFactorGrowsWithTheClusterUpToThree() throws {
         try test.start(2)
         try test.run(for: .seconds(5))
         #expect(replicaCounts == [1])
@@ -48,13 +48,15 @@ import Testing
         #expect(replicaCounts == [3] && test.problems.isEmpty)
     }
 
-    @Test(arguments: [1, 2, 4]) mutating func theBrokersConfigurationDecides(factor: Int) throws {
+    @Test(arguments: [1, 2, 4]) mutating func brokerConfigurationSetsTheReplicationFactor(
+        factor: Int
+    ) throws {
         test.internalReplicationFactor = factor
         try add(2, 3, 4)
         #expect(replicaCounts == [factor] && test.problems.isEmpty)
     }
 
-    @Test mutating func itWaitsForABrokerThatDoesNotReportItsConfiguration() throws {
+    @Test mutating func growthWaitsForEveryBrokerToReportItsConfiguration() throws {
         test.outdated = [1]
         try add(2, 3)
         #expect(replicaCounts == [1])
@@ -84,7 +86,7 @@ import Testing
                 == ["cleanup.policy": "compact", "segment.bytes": "4096"])
     }
 
-    @Test mutating func anInternalTopicWithoutCompactionGetsItBack() throws {
+    @Test mutating func compactionIsRestoredOnAnInternalTopic() throws {
         let topic = InternalTopics.shareGroupState
         try test.cluster.create(
             topic, configs: ["cleanup.policy": "delete", "segment.bytes": "9000"])

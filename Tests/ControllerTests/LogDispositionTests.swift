@@ -18,17 +18,17 @@ extension LogDispositions {
     }
 
     @Test("A log is deleted only because its topic is known to be deleted")
-    func onlyADeletionDeletes() throws {
+    func onlyATopicDeletionDeletesALog() throws {
         var cluster = try TestCluster(brokers: 3)
         try cluster.raiseLevel(to: 6)
         let kept = try cluster.create("kept", assignments: [[1, 2]])
         let gone = try cluster.create("gone", assignments: [[1, 2]])
         cluster.commit(try cluster.state.deleteTopic(named: "gone"))
-        let fates = LogDispositions(broker: 1, image: cluster.image)
-        #expect(fates.disposition(of: log(kept)) == .assigned)
-        #expect(fates.disposition(of: log(kept, 1)) == .unknown)
-        #expect(fates.disposition(of: log(gone)) == .deleted)
-        #expect(fates.disposition(of: log(TopicID(high: 1, low: 1))) == .unknown)
+        let dispositions = LogDispositions(broker: 1, image: cluster.image)
+        #expect(dispositions.disposition(of: log(kept)) == .assigned)
+        #expect(dispositions.disposition(of: log(kept, 1)) == .unknown)
+        #expect(dispositions.disposition(of: log(gone)) == .deleted)
+        #expect(dispositions.disposition(of: log(TopicID(high: 1, low: 1))) == .unknown)
         #expect(
             LogDispositions(broker: 3, image: cluster.image).disposition(of: log(kept)) == .unknown)
         // All controllers have lost their metadata.
@@ -39,7 +39,7 @@ extension LogDispositions {
 
     @Test(
         "Below level 4 only a deletion record counts, not a topic's later absence")
-    func deletionsOfLowerLevels() throws {
+    func lowerLevelsRequireADeletionRecord() throws {
         var cluster = try TestCluster(brokers: 1)
         try cluster.commitAndFailOver([[.featureLevel(name: "metadata.version", level: 3)]])
         let topic = try cluster.create("t")
@@ -48,17 +48,17 @@ extension LogDispositions {
         #expect(cluster.image.deletedTopics.isEmpty)
         let difference = MetadataDelta(from: before, to: cluster.image)
         #expect(difference.removedTopics == [topic: "t"] && difference.deletedTopics.isEmpty)
-        var fates = LogDispositions(
+        var dispositions = LogDispositions(
             broker: 1, image: cluster.image, deletedTopics: difference.deletedTopics)
-        #expect(fates.disposition(of: log(topic)) == .unknown)
+        #expect(dispositions.disposition(of: log(topic)) == .unknown)
         var image = before
         var delta = MetadataDelta()
         try image.apply(.removeTopic(topic), at: image.nextOffset, delta: &delta)
-        fates.deletedTopics = delta.deletedTopics
-        #expect(fates.disposition(of: log(topic)) == .deleted)
+        dispositions.deletedTopics = delta.deletedTopics
+        #expect(dispositions.disposition(of: log(topic)) == .deleted)
         // The metadata was replaced by an older copy that still has the topic.
-        fates.image = before
-        #expect(fates.disposition(of: log(topic)) == .assigned)
+        dispositions.image = before
+        #expect(dispositions.disposition(of: log(topic)) == .assigned)
     }
 
     @Test func deletedTopicsAreInSnapshotsAndTheOldestAreForgotten() throws {

@@ -80,7 +80,7 @@ import Testing
         #expect(object["maxFeatureLevel"] as? Int == Int(MetadataFeatures.supported.upperBound))
     }
 
-    @Test func wrongPathNamesTheNearestThatExistsAndWhatIsThere() throws {
+    @Test func unknownPathErrorListsTheNearestDirectory() throws {
         func message(_ path: String) -> String {
             do throws(MetadataPathError) {
                 _ = try MetadataTree(image).node(at: path)

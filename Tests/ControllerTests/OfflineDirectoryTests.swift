@@ -71,13 +71,13 @@ import Testing
         #expect(cluster.image.brokers[2]?.offlineDirectories == [])
     }
 
-    @Test("C5") mutating func directoryThatIsSimplyGoneIsLost() throws {
+    @Test("C5") mutating func missingDirectoryIsLost() throws {
         try restart { $0.directories = [Self.directories[0]] }
         #expect(cluster.image.brokers[2]?.lostDirectories == [Self.directories[1]])
         #expect(cluster.image.brokers[2]?.offlineDirectories == [])
     }
 
-    @Test("C5") mutating func whenMoreAreGoneThanCannotBeOpenedSomeAreLost() throws {
+    @Test("C5") mutating func moreMissingThanUnopenableDirectoriesMeansLoss() throws {
         try restart {
             $0.directories = []
             $0.missingDirectories = 1
@@ -94,7 +94,7 @@ import Testing
         #expect(try eligible == [3])
     }
 
-    @Test("C5, L15") mutating func lastCandidateStaysOneWithADirectoryOffline() throws {
+    @Test("C5, L15") mutating func lastCandidateStaysEligibleWithADirectoryOffline() throws {
         cluster.flushPolicy = .os
         for id in [1, 2, 3] as [NodeID] { cluster.kill(id) }
         try cluster.start(3)
@@ -150,9 +150,9 @@ import Testing
     @Test mutating func directoryIsEitherOpenOrOffline() {
         var request = cluster.request(4, directories: Self.directories)
         request.offlineDirectories = [Self.directories[1]]
-        #expect(refusal { try cluster.register(request) } == .invalidRequest)
+        #expect(thrownErrorCode { try cluster.register(request) } == .invalidRequest)
         request.offlineDirectories = []
         request.missingDirectories = -1
-        #expect(refusal { try cluster.register(request) } == .invalidRequest)
+        #expect(thrownErrorCode { try cluster.register(request) } == .invalidRequest)
     }
 }

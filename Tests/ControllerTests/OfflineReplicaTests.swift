@@ -19,7 +19,7 @@ import Testing
         get throws { try cluster.partition("t") }
     }
 
-    @Test("C9, D7") mutating func anotherReplicaLeadsWhatItsLeaderCannotUse() throws {
+    @Test("C9, D7") mutating func offlineLeaderReplicaIsReplaced() throws {
         let reply = try cluster.report(1, .offline, "t")
         #expect(reply.errors == [nil] && reply.newlyOffline == 1 && reply.leaderless == 0)
         #expect(try state.leader == 2 && state.isr == [2, 3])
@@ -61,7 +61,7 @@ import Testing
         }
     }
 
-    @Test("P2, C9") mutating func lastCandidateStaysOneAndDoesNotLead() throws {
+    @Test("P2, C9") mutating func offlineLastCandidateStaysEligibleButDoesNotLead() throws {
         cluster.kill(1)
         cluster.kill(2)
         #expect(try cluster.report(3, .offline, "t").leaderless == 1)
@@ -158,11 +158,12 @@ import Testing
         #expect(try cluster.report(1, nil, "t").errors == [.invalidRequest])
 
         let stale = ReplicaReport(broker: 1, epoch: cluster.epoch(2), replicas: [])
-        #expect(refusal { _ = try cluster.state.reportReplicas(stale) } == .staleBrokerEpoch)
+        #expect(
+            thrownErrorCode { _ = try cluster.state.reportReplicas(stale) } == .staleBrokerEpoch)
         let many = Array(
             repeating: ReplicaReport.Replica(id: known, state: .online), count: 10_001)
         let long = ReplicaReport(broker: 1, epoch: cluster.epoch(1), replicas: many)
-        #expect(refusal { _ = try cluster.state.reportReplicas(long) } == .invalidRequest)
+        #expect(thrownErrorCode { _ = try cluster.state.reportReplicas(long) } == .invalidRequest)
     }
 
     @Test mutating func manyReplicasAreReportedInSeveralBatches() throws {

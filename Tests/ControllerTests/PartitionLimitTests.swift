@@ -19,7 +19,7 @@ struct PartitionLimitTests {
     }
 
     /// Creates a topic, and returns the error if that is rejected.
-    private mutating func refusal(
+    private mutating func rejection(
         _ name: String, _ partitions: Int = 0, of owner: Principal = .anonymous,
         on assignments: [[NodeID]] = []
     ) -> Failure? {
@@ -36,44 +36,44 @@ struct PartitionLimitTests {
     private var problems: [String] { cluster.state.problems(now: cluster.now).map(\.text) }
 
     @Test mutating func theClusterHasALimitThatGrowsWithItsBrokers() throws {
-        #expect(refusal("a", 100) == nil)
-        let refused = refusal("b", 1)
+        #expect(rejection("a", 100) == nil)
+        let refused = rejection("b", 1)
         #expect(refused?.code == .policyViolation)
         #expect(refused?.message.contains("max.broker.partitions") == true)
-        #expect(refusal("b", 1, of: alice)?.code == .policyViolation)
+        #expect(rejection("b", 1, of: alice)?.code == .policyViolation)
         #expect(throws: Failure.self) {
             try cluster.state.createPartitions(TopicGrowth(name: "a", partitions: 101))
         }
         #expect(problems.contains { $0.contains("max.broker.partitions") })
-        #expect(refusal(InternalTopics.consumerOffsets, 5) == nil)
+        #expect(rejection(InternalTopics.consumerOffsets, 5) == nil)
         try cluster.start(3)
-        #expect(refusal("b", 10) == nil)
+        #expect(rejection("b", 10) == nil)
         #expect(!problems.contains { $0.contains("max.broker.partitions") })
     }
 
     @Test mutating func principalLimitSurvivesAFailover() throws {
-        #expect(refusal("a", 50, of: alice) == nil)
+        #expect(rejection("a", 50, of: alice) == nil)
         try cluster.failOver()
         #expect(cluster.image.topic(named: "a")?.owner == alice)
-        #expect(refusal("b", 1, of: alice)?.message.contains("max.percent.per.principal") == true)
+        #expect(rejection("b", 1, of: alice)?.message.contains("max.percent.per.principal") == true)
         #expect(throws: Failure.self) {
             try cluster.state.createPartitions(TopicGrowth(name: "a", partitions: 51))
         }
         #expect(problems.contains { $0.contains("User:alice") })
-        #expect(refusal("c", 10, of: Principal(name: "bob")) == nil)
+        #expect(rejection("c", 10, of: Principal(name: "bob")) == nil)
         cluster.commit(try cluster.state.deleteTopic(named: "a"))
-        #expect(refusal("b", 50, of: alice) == nil)
+        #expect(rejection("b", 50, of: alice) == nil)
     }
 
     @Test mutating func explicitAssignmentsDoNotOverloadOneBroker() {
-        #expect(refusal("a", on: Array(repeating: [1], count: 101))?.code == .policyViolation)
-        #expect(refusal("a", on: Array(repeating: [1], count: 100)) == nil)
+        #expect(rejection("a", on: Array(repeating: [1], count: 101))?.code == .policyViolation)
+        #expect(rejection("a", on: Array(repeating: [1], count: 100)) == nil)
     }
 
     @Test mutating func noOwnerIsStoredBelowItsLevel() throws {
         cluster = try TestCluster(brokers: 2)
         try cluster.raiseLevel(to: MetadataFeatures.owners - 1)
-        #expect(refusal("a", 1, of: alice) == nil)
+        #expect(rejection("a", 1, of: alice) == nil)
         #expect(cluster.image.topic(named: "a")?.owner == .anonymous)
     }
 }

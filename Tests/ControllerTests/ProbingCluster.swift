@@ -9,9 +9,9 @@ struct ProbingCluster {
     var cluster = TestCluster()
     var running: [NodeID] = []
     /// Whether the first broker fails to reach the second.
-    var isCut: (NodeID, NodeID) -> Bool = { _, _ in false }
+    var isUnreachable: (NodeID, NodeID) -> Bool = { _, _ in false }
     /// Brokers whose probes have no result yet.
-    var unanswered: Set<NodeID> = []
+    var pendingProbes: Set<NodeID> = []
     /// Brokers of a release that does not probe.
     var outdated: Set<NodeID> = []
     var stalled: Set<NodeID> = []
@@ -69,9 +69,10 @@ struct ProbingCluster {
 
     private mutating func heartbeat(_ id: NodeID) throws {
         var report = BrokerReport()
-        for peer in cluster.image.activeBrokers where peer.id != id && !unanswered.contains(peer.id)
-        {
-            report.probes[peer.id] = .init(epoch: peer.epoch, isReached: !isCut(id, peer.id))
+        for peer in cluster.image.activeBrokers
+        where peer.id != id && !pendingProbes.contains(peer.id) {
+            report.probes[peer.id] = .init(
+                epoch: peer.epoch, isReached: !isUnreachable(id, peer.id))
         }
         report.wasReady = received[id]?.readyBrokers[id] != nil
         report.hasStalledLoop = stalled.contains(id)

@@ -24,13 +24,13 @@ import Testing
         var cluster = try TestCluster(brokers: 1)
         try cluster.raiseLevel(to: 6)
         for epoch in [cluster.epoch(1).rawValue - 1, cluster.epoch(1).rawValue + 1] {
-            let code = refusal {
+            let code = thrownErrorCode {
                 _ = try cluster.state.allocateProducerIDs(broker: 1, epoch: BrokerEpoch(epoch))
             }
             #expect(code == .staleBrokerEpoch)
         }
         #expect(
-            refusal {
+            thrownErrorCode {
                 _ = try cluster.state.allocateProducerIDs(broker: 9, epoch: 0)
             } == .staleBrokerEpoch)
     }

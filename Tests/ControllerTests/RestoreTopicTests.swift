@@ -51,7 +51,7 @@ import Testing
     }
 
     @Test("S10: no record of a restored topic is removed before its configs are set again")
-    func nothingIsRemoved() throws {
+    func restoredTopicKeepsAllRecordsUntilReconfigured() throws {
         var cluster = try TestCluster(brokers: 1)
         _ = try restore(&cluster, [copy(0, 1, epoch: 0, end: 5)])
         var node = NodeConfiguration.defaults
@@ -76,7 +76,7 @@ import Testing
     }
 
     @Test("An impossible restore is rejected, and the error names the next step")
-    func refusals() throws {
+    func invalidRestoresAreRejected() throws {
         var cluster = try TestCluster(brokers: 2)
         try cluster.raiseLevel(to: 6)
         let good = copy(0, 1, epoch: 0, end: 5)

@@ -41,12 +41,14 @@ struct TestCluster {
 
     /// Sets the level of the metadata's records, with every node known to support it.
     mutating func raiseLevel(to level: Int32, saltKey: [UInt8]? = nil) throws {
-        var heard = ReportedLevels(voters: [100: MetadataFeatures.supported])
-        for broker in image.brokers.keys { heard.observers[broker] = MetadataFeatures.supported }
+        var reportedLevels = ReportedLevels(voters: [100: MetadataFeatures.supported])
+        for broker in image.brokers.keys {
+            reportedLevels.observers[broker] = MetadataFeatures.supported
+        }
         commit(
             try state.updateFeatures(
                 [FeatureUpdate(name: MetadataFeatures.metadataVersion, level: level)],
-                reported: heard,
+                reported: reportedLevels,
                 saltKey: saltKey)
         )
     }
@@ -168,7 +170,7 @@ struct TestCluster {
 
     /// Simulates a crash that the controller detects at once.
     mutating func kill(_ id: NodeID) {
-        if let result = state.brokerGone(id, epoch: epoch(id)) { commit(result) }
+        if let result = state.fenceDeadBroker(id, epoch: epoch(id)) { commit(result) }
     }
 
     /// Runs a controlled shutdown to completion.
@@ -337,7 +339,7 @@ private func check(_ condition: Bool, _ message: @autoclosure () -> String) {
 }
 
 /// Returns the error code that `body` throws.
-func refusal(_ body: () throws -> Void) -> ErrorCode? {
+func thrownErrorCode(_ body: () throws -> Void) -> ErrorCode? {
     do {
         try body()
         return nil

@@ -27,7 +27,7 @@ import Testing
         // A request with another id, or with none, is not a retry.
         for request in [UniqueID(high: 3, low: 4), nil] {
             #expect(
-                refusal {
+                thrownErrorCode {
                     _ = try cluster.state.createTopic(NewTopic(name: "t", request: request))
                 } == .topicAlreadyExists)
         }
@@ -52,12 +52,13 @@ import Testing
         let name = InternalTopics.consumerOffsets
         try cluster.create(name)
         #expect(
-            refusal { _ = try cluster.state.deleteTopic(named: name) } == .invalidTopicException)
+            thrownErrorCode { _ = try cluster.state.deleteTopic(named: name) }
+                == .invalidTopicException)
         func alter(_ config: String, _ value: String) throws {
             _ = try cluster.state.alterConfigs(
                 of: .topic(name), [ConfigAlteration(name: config, operation: .set(value))])
         }
-        #expect(refusal { try alter("cleanup.policy", "delete") } == .invalidTopicException)
+        #expect(thrownErrorCode { try alter("cleanup.policy", "delete") } == .invalidTopicException)
         try alter("segment.bytes", "1000000")
     }
 
@@ -77,7 +78,7 @@ import Testing
         #expect(cluster.image.topic(named: "t")?.id == new)
         try cluster.create("u")
         let other = try #require(cluster.image.topic(named: "u")?.id)
-        #expect(refusal { _ = try delete(other) } == .inconsistentTopicID)
+        #expect(thrownErrorCode { _ = try delete(other) } == .inconsistentTopicID)
     }
 
     @Test func fewerBrokersGiveFewerReplicas() throws {
@@ -106,7 +107,7 @@ import Testing
     ])
     func illegalNamesAreRefused(_ name: String) throws {
         var cluster = try TestCluster(brokers: 1)
-        #expect(refusal { try cluster.create(name) } == .invalidTopicException)
+        #expect(thrownErrorCode { try cluster.create(name) } == .invalidTopicException)
     }
 
     @Test(arguments: [
@@ -117,18 +118,21 @@ import Testing
         try cluster.create(name)
     }
 
-    @Test func refusalsNameWhatIsWrong() throws {
+    @Test func errorsNameTheCause() throws {
         var cluster = try TestCluster(brokers: 2)
         try cluster.create("t")
-        #expect(refusal { try cluster.create("t") } == .topicAlreadyExists)
-        #expect(refusal { try cluster.create("u", partitions: -1) } == .invalidPartitions)
-        #expect(refusal { try cluster.create("u", partitions: 10_001) } == .invalidPartitions)
-        #expect(refusal { try cluster.create("u", replicas: 3) } == .invalidReplicationFactor)
-        #expect(refusal { try cluster.create("u", replicas: -1) } == .invalidReplicationFactor)
-        #expect(refusal { try cluster.create("u", configs: ["x": "y"]) } == .invalidConfig)
+        #expect(thrownErrorCode { try cluster.create("t") } == .topicAlreadyExists)
+        #expect(thrownErrorCode { try cluster.create("u", partitions: -1) } == .invalidPartitions)
+        #expect(
+            thrownErrorCode { try cluster.create("u", partitions: 10_001) } == .invalidPartitions)
+        #expect(
+            thrownErrorCode { try cluster.create("u", replicas: 3) } == .invalidReplicationFactor)
+        #expect(
+            thrownErrorCode { try cluster.create("u", replicas: -1) } == .invalidReplicationFactor)
+        #expect(thrownErrorCode { try cluster.create("u", configs: ["x": "y"]) } == .invalidConfig)
         #expect(cluster.image.topic(named: "u") == nil)
         var empty = TestCluster()
-        #expect(refusal { try empty.create("t") } == .invalidReplicationFactor)
+        #expect(thrownErrorCode { try empty.create("t") } == .invalidReplicationFactor)
     }
 
     @Test func topicCreatedWhileBrokersAreDownGetsAllItsReplicas() throws {
@@ -138,7 +142,8 @@ import Testing
         _ = cluster.commit(try cluster.state.createTopic(NewTopic(name: "t")))
         let partition = try cluster.partition("t")
         #expect(partition.replicas == [1, 2, 3] && partition.isr == [1] && partition.leader == 1)
-        #expect(refusal { try cluster.create("u", replicas: 4) } == .invalidReplicationFactor)
+        #expect(
+            thrownErrorCode { try cluster.create("u", replicas: 4) } == .invalidReplicationFactor)
     }
 
     @Test func wrongAssignmentsAreRefused() throws {
@@ -147,11 +152,11 @@ import Testing
         let wrong: [[[NodeID]]] = [[[]], [[1, 1]], [[9]], [[1], [1, 2]], [[3]]]
         for assignments in wrong {
             #expect(
-                refusal { try cluster.create("t", assignments: assignments) }
+                thrownErrorCode { try cluster.create("t", assignments: assignments) }
                     == .invalidReplicaAssignment)
         }
         #expect(
-            refusal { try cluster.create("t", partitions: 2, assignments: [[1]]) }
+            thrownErrorCode { try cluster.create("t", partitions: 2, assignments: [[1]]) }
                 == .invalidPartitions)
     }
 
@@ -173,7 +178,7 @@ import Testing
         #expect(state.isr == [2] && state.eligibleLeaderReplicas == [1, 3])
     }
 
-    @Test("C12") func topicCreatedAgainInheritsNothing() throws {
+    @Test("C12") func recreatedTopicInheritsNothing() throws {
         var cluster = try TestCluster(brokers: 3)
         let first = try cluster.create("t", configs: ["retention.ms": "1"])
         cluster.kill(1)
@@ -189,7 +194,8 @@ import Testing
     @Test func deletingAnUnknownTopicIsRefused() throws {
         let cluster = try TestCluster(brokers: 1)
         #expect(
-            refusal { _ = try cluster.state.deleteTopic(named: "t") } == .unknownTopicOrPartition)
+            thrownErrorCode { _ = try cluster.state.deleteTopic(named: "t") }
+                == .unknownTopicOrPartition)
     }
 
     @Test func commandAloneChangesNothing() throws {

@@ -67,9 +67,9 @@ import Testing
         let request = ElectionRequest(
             kind: .unclean, partitions: [.init(topic: "t", partition: 0)],
             logEnds: [.init(topic: "t", partition: 0): [1: LogEnd(epoch: 1, offset: 7)]])
-        let asked = try cluster.state.electLeaders(request)
-        #expect(asked.elections.map(\.choice?.logEnd?.offset) == [7])
-        #expect(asked.elections.map(\.choice?.unreported) == [[2, 3, 4]])
+        let requested = try cluster.state.electLeaders(request)
+        #expect(requested.elections.map(\.choice?.logEnd?.offset) == [7])
+        #expect(requested.elections.map(\.choice?.unreported) == [[2, 3, 4]])
     }
 
     @Test("The election proceeds as soon as every replica has reported its log end")

@@ -47,7 +47,7 @@ import Testing
     }
 
     @Test("A broker that stays away holds up the election for eligible.leader.wait.ms")
-    mutating func otherStaysAway() throws {
+    mutating func absentBrokerDelaysTheElection() throws {
         try start(2, logEnd: 10)
         try cluster.pass(.seconds(19), alive: [2])
         #expect(try leader() == nil)
@@ -83,7 +83,7 @@ import Testing
     }
 
     @Test("A clean shutdown proves nothing if a directory dates from an earlier one")
-    mutating func oneDirectoryIsOld() throws {
+    mutating func staleDirectoryInvalidatesACleanShutdown() throws {
         var request = cluster.request(2, previous: cluster.epoch(2))
         request.isDirectoryBehind = true
         try cluster.register(request)
@@ -143,7 +143,7 @@ import Testing
     }
 
     @Test("A replica is proven again once it is in sync")
-    mutating func backInSync() throws {
+    mutating func replicaIsProvenOnceInSync() throws {
         try start(2, logEnd: 10)
         try start(3, logEnd: 100)
         try cluster.pass(.seconds(1), alive: [2, 3])

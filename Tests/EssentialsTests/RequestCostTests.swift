@@ -3,7 +3,7 @@ import Testing
 
 /// The limits that hold for every request (X3), and for the error messages of a response (X4).
 @Suite struct RequestCostTests {
-    private func refusal(of text: String) -> RequestCost.Refusal? {
+    private func rejection(of text: String) -> RequestCost.Refusal? {
         var cost = RequestCost()
         do throws(RequestCost.Refusal) {
             try cost.add(string: text)
@@ -14,18 +14,18 @@ import Testing
     }
 
     @Test func stringsHaveKafkasLimit() {
-        #expect(refusal(of: String(repeating: "x", count: 32_767)) == nil)
-        #expect(refusal(of: String(repeating: "x", count: 32_768)) == .stringTooLong)
+        #expect(rejection(of: String(repeating: "x", count: 32_767)) == nil)
+        #expect(rejection(of: String(repeating: "x", count: 32_768)) == .stringTooLong)
     }
 
     @Test(arguments: ["\u{301}", "\u{301}\u{323}", "\u{344}", "\u{F73}", "\u{1D165}"])
     func aLongRunOfCombiningMarksIsRefused(marks: String) {
-        #expect(refusal(of: "a" + String(repeating: marks, count: 200)) == .tooManyCombiningMarks)
+        #expect(rejection(of: "a" + String(repeating: marks, count: 200)) == .tooManyCombiningMarks)
     }
 
     @Test(arguments: ["Tie\u{302}\u{301}ng Vie\u{323}\u{302}t ", "日本語", "हिन्दी", "👩‍👩‍👧"])
     func naturalTextIsAccepted(word: String) {
-        #expect(refusal(of: String(repeating: word, count: 500)) == nil)
+        #expect(rejection(of: String(repeating: word, count: 500)) == nil)
     }
 
     @Test func onlyCostlyRequestsAreCharged() throws {

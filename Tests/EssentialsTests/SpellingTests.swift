@@ -14,8 +14,8 @@ import Testing
             ("Retention.MS", "retention.ms"), ("max.mesage.byts", "max.message.bytes"),
             ("retention", "retention.ms"), ("min", "min.insync.replicas"),
         ])
-    func typoOrPrefixIsRecognized(typed: String, meant: String) {
-        #expect(nearest(to: typed, among: known) == meant)
+    func typoOrPrefixIsRecognized(typed: String, intended: String) {
+        #expect(nearest(to: typed, among: known) == intended)
     }
 
     @Test(arguments: ["", "x", "foo", "foo.bar", "compression.type", "replication-factor"])

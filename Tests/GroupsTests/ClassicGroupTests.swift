@@ -26,7 +26,7 @@ import Testing
         #expect(fails(with: .unknownMemberID) { try groups.call { .classicJoin(request, $0) } })
     }
 
-    @Test func membersThatComeTogetherAreOneGeneration() throws {
+    @Test func membersThatJoinTogetherShareOneGeneration() throws {
         var groups = TestGroups(partitions: 2)
         let one = try groups.sendJoin("one")
         groups.wait(.milliseconds(400))
@@ -50,8 +50,8 @@ import Testing
                 join.protocols[0].metadata += [UInt8](repeating: 0, count: 1_000_000)
             }
             // The others wait.
-            guard case .failure(let refusal)? = groups.deferredResponses[call] else { continue }
-            #expect(refusal.code == .groupMaxSizeReached)
+            guard case .failure(let rejection)? = groups.deferredResponses[call] else { continue }
+            #expect(rejection.code == .groupMaxSizeReached)
             refused += 1
         }
         #expect(refused == 3)
@@ -156,7 +156,7 @@ import Testing
         #expect(fails(with: .inconsistentGroupProtocol) { _ = try join("four", "sticky") })
     }
 
-    @Test func aStaticMemberStartsAgainWithoutARound() throws {
+    @Test func aStaticMemberRestartsWithoutARebalance() throws {
         var groups = TestGroups(partitions: 2)
         let one = try groups.sendJoin("one") { $0.id.instance = "pod-1" }
         let two = try groups.sendJoin("two") { $0.id.instance = "pod-2" }
@@ -194,7 +194,7 @@ import Testing
         #expect(try groups.joined(groups.sendJoin("one")).generation == generation + 1)
     }
 
-    @Test func aCoordinatorThatTakesOverBetweenJoinAndSyncHasThemJoinAgain() throws {
+    @Test func aFailoverBetweenJoinAndSyncForcesARejoin() throws {
         var groups = try pair()
         let calls = [try groups.sendJoin("one", owned: [0]), try groups.sendJoin("two")]
         #expect(try groups.joined(calls[0]).generation == 2)
@@ -214,22 +214,22 @@ import Testing
         return groups
     }
 
-    @Test func aGroupChangesItsProtocolWhileItReads() throws {
+    @Test func aGroupUpgradesItsProtocolOnline() throws {
         var groups = try stable()
         try groups.commit("classic", 1, partition: 0, offset: 7)
 
         // The first KIP-848 member gets nothing until the classic member has revoked it.
         groups.join("new")
-        #expect(try groups.news("new")?.partitions == [])
+        #expect(try groups.assignmentUpdate("new")?.partitions == [])
         #expect(groups.coordinator.describe(groups.group)?.summary.protocol == .consumer)
         try groups.commit("classic", 1, partition: 0, offset: 8)
         #expect(fails(with: .rebalanceInProgress) { try groups.beat("classic", 1) })
         let rejoined = try groups.joined(groups.sendJoin("classic", owned: [0, 1]))
         let kept = try groups.synced(groups.sendSync("classic", rejoined.generation))
         #expect(kept.count == 1)
-        #expect(try groups.news("new") == nil)
+        #expect(try groups.assignmentUpdate("new") == nil)
         let settled = try groups.joined(groups.sendJoin("classic", owned: kept))
-        let moved = try #require(try groups.news("new"))
+        let moved = try #require(try groups.assignmentUpdate("new"))
         #expect(Set(moved.partitions).union(kept) == [0, 1])
         #expect(try groups.synced(groups.sendSync("classic", settled.generation)) == kept)
         try groups.beat("classic", settled.generation)
@@ -238,10 +238,10 @@ import Testing
         try groups.takeOver()
         try groups.beat("classic", settled.generation)
         groups.join("new", epoch: moved.epoch, owned: moved.partitions)
-        #expect(try groups.news("new")?.partitions == moved.partitions)
+        #expect(try groups.assignmentUpdate("new")?.partitions == moved.partitions)
     }
 
-    @Test func aGroupGoesBackWhenTheLastMemberOfTheNewProtocolLeaves() throws {
+    @Test func aGroupDowngradesWhenTheLastMemberOfTheNewProtocolLeaves() throws {
         var groups = try stable()
         let stream = groups.join("new")
         let eager = try groups.joined(groups.sendJoin("classic", owned: []))
@@ -276,16 +276,16 @@ import Testing
         try groups.share(1, leader: "classic", ["classic": [0, 1]])
         groups.join("new")
         groups.changeTopics { $0.all = known }
-        let told = try #require(try groups.news("new"))
-        #expect(told.partitions == [])
+        let sentAssignment = try #require(try groups.assignmentUpdate("new"))
+        #expect(sentAssignment.partitions == [])
         try groups.takeOver()
-        groups.join("new", epoch: told.epoch, owned: [])
-        #expect(try groups.news("new")?.partitions == [])
+        groups.join("new", epoch: sentAssignment.epoch, owned: [])
+        #expect(try groups.assignmentUpdate("new")?.partitions == [])
 
         #expect(fails(with: .rebalanceInProgress) { try groups.beat("classic", 1) })
         let joined = try groups.joined(groups.sendJoin("classic"))
         let kept = try groups.synced(groups.sendSync("classic", joined.generation))
-        let moved = try #require(try groups.news("new")).partitions
+        let moved = try #require(try groups.assignmentUpdate("new")).partitions
         #expect(Set(moved).union(kept) == [0, 1] && kept.count == 1)
     }
 
@@ -299,11 +299,11 @@ import Testing
         let kept = try groups.synced(groups.sendSync("classic", joined.generation))
         try #require(kept == [0])
         groups.changeTopics { $0.delete("a") }
-        _ = try groups.news("new")
+        _ = try groups.assignmentUpdate("new")
         groups.changeTopics { topics in
             topics.all = [GroupTopic(id: TestGroups.id(7), name: "a", partitionCount: 4)]
         }
-        #expect(try groups.news("new")?.partitions.contains(0) == false)
+        #expect(try groups.assignmentUpdate("new")?.partitions.contains(0) == false)
         #expect(
             fails(with: .rebalanceInProgress) { try groups.beat("classic", joined.generation) })
         let again = try groups.joined(groups.sendJoin("classic"))
@@ -312,7 +312,7 @@ import Testing
     }
 
     /// A faulty leader assigns a partition to two members; a third must wait for both to revoke it.
-    @Test func aPartitionWithTwoReadersIsFreeOnceBothHaveGivenItUp() throws {
+    @Test func aPartitionWithTwoOwnersIsFreeOnceBothHaveRevokedIt() throws {
         var groups = TestGroups(partitions: 1)
         let calls = [try groups.sendJoin("one"), try groups.sendJoin("two")]
         groups.wait(.seconds(1))
@@ -321,11 +321,11 @@ import Testing
         groups.join("new")
         let name = groups.group
         for member in ["one", "two"] {
-            #expect(try groups.news("new")?.partitions ?? [] == [])
+            #expect(try groups.assignmentUpdate("new")?.partitions ?? [] == [])
             let id = groups.classicIDs[member]
             try groups.call { .leave(group: name, member: id, instance: nil, $0) }
         }
-        #expect(try groups.news("new")?.partitions == [0])
+        #expect(try groups.assignmentUpdate("new")?.partitions == [0])
     }
 
     @Test func consumerHeartbeatsForAClassicMemberAreRejected() throws {
@@ -333,7 +333,7 @@ import Testing
         groups.join("new")
         let request = groups.heartbeat(groups.classicIDs["classic"] ?? "", 1, owned: [])
         #expect(fails(with: .fencedMemberEpoch) { try groups.call { .heartbeat(request, $0) } })
-        #expect(try groups.news("new")?.partitions == [])
+        #expect(try groups.assignmentUpdate("new")?.partitions == [])
     }
 
     @Test func aMemberThatDoesNotRejoinLosesItsPartitions() throws {
@@ -343,14 +343,14 @@ import Testing
             groups.wait(.seconds(5))
             _ = try? groups.beat("classic", 1)
         }
-        #expect(try groups.news("new")?.partitions == [0, 1])
+        #expect(try groups.assignmentUpdate("new")?.partitions == [0, 1])
     }
 
-    @Test func aGroupThatIsNoConsumerKeepsItsProtocol() throws {
+    @Test func aNonConsumerGroupKeepsItsProtocol() throws {
         var groups = TestGroups(partitions: 1)
         let call = try groups.sendJoin("worker") { $0.protocolType = "connect" }
         groups.join("new")
-        #expect(fails(with: .inconsistentGroupProtocol) { _ = try groups.news("new") })
+        #expect(fails(with: .inconsistentGroupProtocol) { _ = try groups.assignmentUpdate("new") })
         groups.wait(.seconds(1))
         #expect(try groups.joined(call).protocolType == "connect")
     }

@@ -51,17 +51,17 @@ struct GroupLimitTests {
         let quota = quota(12 << 20)
         var groups = TestGroups(partitions: 1, quota: quota)
         let metadata = [UInt8](repeating: 0, count: 1_000_000)
-        var refusals: [Failure] = []
+        var rejections: [Failure] = []
         for number in 0..<900 {
             do {
                 try create("g\(number)", in: &groups, metadata: metadata)
             } catch let error as Failure {
-                refusals.append(error)
+                rejections.append(error)
             }
         }
-        #expect(groups.coordinator.summaries.count == 8 && refusals.count == 892)
-        #expect(refusals.allSatisfy { $0.code == .groupMaxSizeReached })
-        #expect(refusals[0].message.contains("group.state.max.bytes"))
+        #expect(groups.coordinator.summaries.count == 8 && rejections.count == 892)
+        #expect(rejections.allSatisfy { $0.code == .groupMaxSizeReached })
+        #expect(rejections[0].message.contains("group.state.max.bytes"))
         #expect(quota.problem?.contains("group.state.max.bytes") == true)
 
         let used = quota.usedBytes
@@ -122,10 +122,10 @@ struct GroupLimitTests {
         let request = OffsetCommitRequest(
             group: groups.group, member: groups.classicIDs["m1"] ?? "", epoch: 1,
             entries: [0, 1].map { .init(partition: groups.partition($0), offset: 7) })
-        guard case .committed(let refusals) = try groups.call({ .commit(request, $0) }) else {
+        guard case .committed(let rejections) = try groups.call({ .commit(request, $0) }) else {
             throw Failure(.unknownServerError, "not the response to a commit")
         }
-        #expect(refusals.map { $0?.code } == [nil, .invalidCommitOffsetSize])
+        #expect(rejections.map { $0?.code } == [nil, .invalidCommitOffsetSize])
         try groups.call { .commitInTransaction(request, producerID: 1, number: 1, $0) }
         #expect(groups.coordinator.unstablePartitions(of: groups.group) == [groups.partition(0)])
         #expect(try groups.joined(try groups.sendJoin("m1", owned: [0])).generation == 2)
@@ -171,7 +171,7 @@ struct GroupLimitTests {
     @Test func thePartitionsOfASubscriptionCount() throws {
         var groups = TestGroups(partitions: 2, 1_000, quota: quota(100_000))
         groups.join("m1") { $0.topics = ["b"] }
-        #expect(fails(with: .groupMaxSizeReached) { _ = try groups.news("m1") })
+        #expect(fails(with: .groupMaxSizeReached) { _ = try groups.assignmentUpdate("m1") })
         #expect(groups.state == nil)
     }
 
@@ -179,13 +179,13 @@ struct GroupLimitTests {
         let quota = quota(100_000)
         var groups = TestGroups(partitions: 2, quota: quota)
         groups.join("m1")
-        #expect(try groups.news("m1")?.partitions == [0, 1])
+        #expect(try groups.assignmentUpdate("m1")?.partitions == [0, 1])
         groups.changeTopics { $0.all[0].partitionCount = 1_000 }
         groups.wait(.seconds(30))
-        #expect(try groups.news("m1") == nil && quota.usedBytes < 200_000)
+        #expect(try groups.assignmentUpdate("m1") == nil && quota.usedBytes < 200_000)
         quota.update(.init(bytes: 10_000_000))
         groups.wait(.seconds(30))
-        #expect(try groups.news("m1")?.partitions.count == 1_000)
+        #expect(try groups.assignmentUpdate("m1")?.partitions.count == 1_000)
     }
 
     @Test func aGroupAtItsLimitStartsNewPartitionsAtZero() throws {

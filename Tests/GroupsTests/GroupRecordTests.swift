@@ -67,16 +67,16 @@ import Testing
         #expect(encoded.topicID == Self.topic)
     }
 
-    @Test func recordsOfKindsThatComeLaterAreSkipped() throws {
+    @Test func unknownRecordTypesAreSkipped() throws {
         #expect(try GroupRecord(StoredRecord(key: [0, 2, 0, 0], value: [])) == nil)
     }
 
     @Test(arguments: records) func aTruncatedRecordIsCorrupt(record: GroupRecord) throws {
         let encoded = record.encoded()
         for length in 0..<encoded.key.count {
-            var damaged = encoded
-            damaged.key = Array(encoded.key.prefix(length))
-            #expect(fails(with: .corruptMessage) { _ = try GroupRecord(damaged) })
+            var corrupted = encoded
+            corrupted.key = Array(encoded.key.prefix(length))
+            #expect(fails(with: .corruptMessage) { _ = try GroupRecord(corrupted) })
         }
     }
 }

@@ -11,10 +11,10 @@ import Testing
         var request = groups.heartbeat(member, epoch, owned: owned)
         if epoch == 0 { request.topics = ["a"] }
         change(&request)
-        guard case .heartbeat(let answer) = try groups.call({ .heartbeat(request, $0) }) else {
+        guard case .heartbeat(let response) = try groups.call({ .heartbeat(request, $0) }) else {
             throw Failure(.unknownServerError, "not a heartbeat response")
         }
-        return answer
+        return response
     }
 
     @Test func theAssignmentIsSentWhenItChanges() throws {
@@ -52,7 +52,7 @@ import Testing
         #expect(fails(with: .fencedMemberEpoch) { _ = try beat(&groups, "two", two.epoch) })
     }
 
-    @Test func anOlderEpochThanTheLastOneNamedIsFenced() throws {
+    @Test func anEpochBelowTheLastReportedOneIsFenced() throws {
         var groups = TestGroups(partitions: 2)
         let one = try beat(&groups, "one", 0)
         let two = try beat(&groups, "two", 0)

@@ -7,7 +7,7 @@ import Testing
         var groups = TestGroups(partitions: 1)
         groups.join("one")
         groups.wait(.seconds(100_000))
-        #expect(try groups.news("one")?.partitions == [0])
+        #expect(try groups.assignmentUpdate("one")?.partitions == [0])
         #expect(groups.state == .stable)
     }
 
@@ -15,39 +15,39 @@ import Testing
         var groups = TestGroups(partitions: 2)
         let stream = groups.join("one")
         groups.join("two")
-        _ = try groups.news("two")
+        _ = try groups.assignmentUpdate("two")
         groups.step(.streamEnded(stream, isGone: true))
-        #expect(try groups.news("two")?.partitions == [0, 1])
+        #expect(try groups.assignmentUpdate("two")?.partitions == [0, 1])
     }
 
-    @Test func aMemberThatFallsSilentHasASessionToComeBack() throws {
+    @Test func aSilentMemberMayReconnectWithinItsSession() throws {
         var groups = TestGroups(partitions: 1)
         let stream = groups.join("one")
-        let told = try #require(try groups.news("one"))
+        let sentAssignment = try #require(try groups.assignmentUpdate("one"))
         groups.join("two")
         groups.step(.streamEnded(stream, isGone: false))
         groups.wait(groups.settings.sessionTimeout - .seconds(1))
-        #expect(try groups.news("two")?.partitions == [])
+        #expect(try groups.assignmentUpdate("two")?.partitions == [])
 
-        groups.join("one", epoch: told.epoch, owned: [0])
+        groups.join("one", epoch: sentAssignment.epoch, owned: [0])
         groups.wait(.seconds(10_000))
         // The new epoch fences commits still in flight on the old connection.
-        let back = try #require(try groups.news("one"))
-        #expect(back.partitions == told.partitions && back.epoch > told.epoch)
-        #expect(try groups.news("two") == nil)
+        let back = try #require(try groups.assignmentUpdate("one"))
+        #expect(back.partitions == sentAssignment.partitions && back.epoch > sentAssignment.epoch)
+        #expect(try groups.assignmentUpdate("two") == nil)
     }
 
     /// M5: the commit was in flight when the connection was abandoned.
-    @Test func aCommitFromAnOldConnectionDoesNotPutTheOffsetBack() throws {
+    @Test func aCommitFromAnOldConnectionDoesNotRewindTheOffset() throws {
         var groups = TestGroups(partitions: 1)
         groups.join("one")
-        let told = try #require(try groups.news("one"))
-        groups.join("one", epoch: told.epoch, owned: [0])
-        let back = try #require(try groups.news("one"))
+        let sentAssignment = try #require(try groups.assignmentUpdate("one"))
+        groups.join("one", epoch: sentAssignment.epoch, owned: [0])
+        let back = try #require(try groups.assignmentUpdate("one"))
         try groups.commit("one", back.epoch, partition: 0, offset: 9)
         #expect(
             fails(with: .staleMemberEpoch) {
-                try groups.commit("one", told.epoch, partition: 0, offset: 5)
+                try groups.commit("one", sentAssignment.epoch, partition: 0, offset: 5)
             })
         #expect(groups.committed == [0: 9])
     }
@@ -69,14 +69,14 @@ import Testing
         groups.join("two")
         groups.step(.streamEnded(stream, isGone: false))
         groups.wait(groups.settings.sessionTimeout)
-        #expect(try groups.news("two")?.partitions == [0])
+        #expect(try groups.assignmentUpdate("two")?.partitions == [0])
     }
 
     @Test func aNewStreamEndsTheOldOne() throws {
         var groups = TestGroups(partitions: 1)
         let old = groups.join("one")
-        let told = try #require(try groups.news("one"))
-        groups.join("one", epoch: told.epoch, owned: [0])
+        let sentAssignment = try #require(try groups.assignmentUpdate("one"))
+        groups.join("one", epoch: sentAssignment.epoch, owned: [0])
         #expect(groups.ended[old]?.code == .fencedMemberEpoch)
         groups.step(.streamEnded(old, isGone: true))
         #expect(groups.state == .stable, "the end of the old stream has no effect")
@@ -86,13 +86,13 @@ import Testing
         var groups = TestGroups(partitions: 2)
         groups.join("one")
         groups.join("two")
-        let reduced = try #require(try groups.news("one"))
-        #expect(try groups.news("two")?.partitions == [])
+        let reduced = try #require(try groups.assignmentUpdate("one"))
+        #expect(try groups.assignmentUpdate("two")?.partitions == [])
         groups.join("one")
         #expect(
-            try groups.news("two")?.partitions.count == 1,
+            try groups.assignmentUpdate("two")?.partitions.count == 1,
             "the partitions that the first member was revoking are released")
-        let again = try #require(try groups.news("one"))
+        let again = try #require(try groups.assignmentUpdate("one"))
         #expect(again.epoch > reduced.epoch)
         #expect(again.partitions.count == 1)
     }
@@ -100,39 +100,39 @@ import Testing
     @Test func aNewCoordinatorWaitsForTheMembers() throws {
         var groups = TestGroups(partitions: 2)
         groups.join("one")
-        let told = try #require(try groups.news("one"))
+        let sentAssignment = try #require(try groups.assignmentUpdate("one"))
         groups.wait(.seconds(1_000))
         try groups.takeOver()
         groups.join("two")
-        #expect(try groups.news("two")?.partitions == [])
+        #expect(try groups.assignmentUpdate("two")?.partitions == [])
         groups.wait(groups.settings.sessionTimeout - .seconds(1))
-        groups.join("one", epoch: told.epoch, owned: told.partitions)
-        #expect(try groups.news("one")?.partitions.count == 1)
+        groups.join("one", epoch: sentAssignment.epoch, owned: sentAssignment.partitions)
+        #expect(try groups.assignmentUpdate("one")?.partitions.count == 1)
         #expect(groups.state == .reconciling)
     }
 
-    @Test func aReportIsNotBelievedIfItsSenderMayHaveMore() throws {
+    @Test func aReportIsIgnoredIfItsSenderMayOwnMorePartitions() throws {
         var groups = TestGroups(partitions: 2)
         let first = groups.join("first")
-        let before = try #require(try groups.news("first"))
+        let before = try #require(try groups.assignmentUpdate("first"))
         groups.join("one")
-        let kept = try #require(try groups.news("first")).partitions
+        let kept = try #require(try groups.assignmentUpdate("first")).partitions
         try groups.confirm("first", before.epoch, owned: kept)
-        let single = try #require(try groups.news("one"))
+        let single = try #require(try groups.assignmentUpdate("one"))
         groups.step(.streamEnded(first, isGone: true))
-        let both = try #require(try groups.news("one"))
+        let both = try #require(try groups.assignmentUpdate("one"))
         #expect(both.partitions == [0, 1])
         groups.join("two")
-        let reduced = try #require(try groups.news("one")).partitions
+        let reduced = try #require(try groups.assignmentUpdate("one")).partitions
 
         // Sent before the member learned of its second partition.
         try groups.confirm("one", single.epoch, owned: single.partitions)
-        #expect(try groups.news("two")?.partitions == [])
+        #expect(try groups.assignmentUpdate("two")?.partitions == [])
         try groups.confirm("one", both.epoch, owned: reduced)
-        #expect(try groups.news("two")?.partitions.count == 1)
+        #expect(try groups.assignmentUpdate("two")?.partitions.count == 1)
     }
 
-    @Test func oneThatLeavesAndOneThatJoinsAHundredTimesLeaveNothingBehind() throws {
+    @Test func repeatedJoinsAndLeavesLeakNoState() throws {
         var groups = TestGroups(partitions: 1)
         groups.join("stays")
         for _ in 0..<100 {

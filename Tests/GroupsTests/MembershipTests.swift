@@ -27,12 +27,12 @@ import Testing
         #expect(members(of: groups.group, in: groups) == ["two", "three"])
     }
 
-    @Test func aMemberThatComesAndGoesAThousandTimesDisturbsNoOtherGroup() throws {
+    @Test func aFlappingMemberDisturbsNoOtherGroup() throws {
         var groups = TestGroups(partitions: 2)
         groups.join("steady")
-        let first = try groups.news("steady")
-        let told = try #require(first)
-        #expect(told.partitions == [0, 1])
+        let first = try groups.assignmentUpdate("steady")
+        let sentAssignment = try #require(first)
+        #expect(sentAssignment.partitions == [0, 1])
         let before = groups.coordinator.describe(groups.group)
 
         for _ in 0..<1_000 {
@@ -42,10 +42,10 @@ import Testing
             try #require(members(of: "other", in: groups).isEmpty)
         }
 
-        let news = try groups.news("steady")
-        #expect(news == nil)
+        let update = try groups.assignmentUpdate("steady")
+        #expect(update == nil)
         #expect(groups.coordinator.describe(groups.group) == before)
-        try groups.commit("steady", told.epoch, partition: 0, offset: 5)
+        try groups.commit("steady", sentAssignment.epoch, partition: 0, offset: 5)
         #expect(groups.committed == [0: 5])
     }
 }

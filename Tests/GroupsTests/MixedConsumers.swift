@@ -32,7 +32,7 @@ struct MixedConsumers {
         var owned: Set<Int32> = []
         /// The latest assignment, which it has not confirmed yet.
         var unconfirmed: Set<Int32>?
-        var heardAt = MonotonicTime.zero
+        var lastContactAt = MonotonicTime.zero
     }
 
     static let partitionCount: Int32 = 5
@@ -97,7 +97,7 @@ struct MixedConsumers {
             protocols.insert("\(state)")
         }
         for index in readers.indices
-        where groups.now >= readers[index].heardAt + .seconds(10) && !isWaiting(index) {
+        where groups.now >= readers[index].lastContactAt + .seconds(10) && !isWaiting(index) {
             // The client knows that its session may have expired.
             forget(index)
         }
@@ -140,7 +140,7 @@ struct MixedConsumers {
     }
 
     private mutating func act(_ index: Int) throws {
-        readers[index].heardAt = groups.now
+        readers[index].lastContactAt = groups.now
         do {
             switch readers[index].kind {
             case .stream: try actByStream(index)
@@ -148,7 +148,7 @@ struct MixedConsumers {
             }
         } catch let failure as Failure {
             switch failure.code {
-            case .rebalanceInProgress: try joinAgain(index)
+            case .rebalanceInProgress: try rejoin(index)
             case .unknownMemberID, .fencedMemberEpoch, .illegalGeneration: forget(index)
             default: throw failure
             }
@@ -166,10 +166,10 @@ struct MixedConsumers {
         case .joining, .syncing, .member: break
         }
         readers[index].stay = .member
-        if let told = try groups.news(reader.name) {
-            readers[index].epoch = told.epoch
-            readers[index].owned.formUnion(told.partitions)
-            readers[index].unconfirmed = Set(told.partitions)
+        if let sentAssignment = try groups.assignmentUpdate(reader.name) {
+            readers[index].epoch = sentAssignment.epoch
+            readers[index].owned.formUnion(sentAssignment.partitions)
+            readers[index].unconfirmed = Set(sentAssignment.partitions)
         } else if let kept = reader.unconfirmed {
             // It has finished its current records.
             readers[index].owned = kept
@@ -185,7 +185,7 @@ struct MixedConsumers {
         let reader = readers[index]
         switch reader.stay {
         case .out, .cutOff:
-            try joinAgain(index)
+            try rejoin(index)
         case .joining(let call):
             guard groups.deferredResponses[call] != nil else { return }
             let joined = try groups.joined(call)
@@ -198,13 +198,13 @@ struct MixedConsumers {
             let assigned = Set(try groups.synced(call))
             readers[index].owned = assigned
             readers[index].stay = .member
-            if !reader.owned.isSubset(of: assigned) { try joinAgain(index) }
+            if !reader.owned.isSubset(of: assigned) { try rejoin(index) }
         case .member:
             try groups.beat(reader.name, reader.epoch)
         }
     }
 
-    private mutating func joinAgain(_ index: Int) throws {
+    private mutating func rejoin(_ index: Int) throws {
         if readers[index].kind == .eager { readers[index].owned = [] }
         let reader = readers[index]
         readers[index].stay = .joining(

@@ -18,7 +18,7 @@ import Testing
         #expect(join.namedTopics == ["a", "b"])
     }
 
-    @Test func aLeaderNamesTheTopicsThatItGivesOut() {
+    @Test func aLeaderNamesTheTopicsThatItAssigns() {
         let bytes = ConsumerProtocol.encoded(assignment: [
             ConsumerProtocol.Partitions(topic: "a", numbers: [0]),
             ConsumerProtocol.Partitions(topic: "b", numbers: []),

@@ -16,7 +16,7 @@ import Testing
     @Test func onlyMembersCommitWhileThereAreAny() throws {
         var groups = TestGroups(partitions: 1)
         let stream = groups.join("one")
-        let epoch = try #require(try groups.news("one")).epoch
+        let epoch = try #require(try groups.assignmentUpdate("one")).epoch
         #expect(fails(with: .unknownMemberID) { try groups.commit(partition: 0, offset: 1) })
         #expect(
             fails(with: .unknownMemberID) { try groups.commit("two", 1, partition: 0, offset: 1) })
@@ -33,7 +33,7 @@ import Testing
     @Test func anOlderEpochCommitsNothing() throws {
         var groups = TestGroups(partitions: 1)
         groups.join("one")
-        let epoch = try #require(try groups.news("one")).epoch
+        let epoch = try #require(try groups.assignmentUpdate("one")).epoch
         groups.join("one")
         #expect(
             fails(with: .staleMemberEpoch) {
@@ -46,10 +46,10 @@ import Testing
         var groups = TestGroups(partitions: 2)
         let other = groups.join("other", releasesAtOnce: true)
         groups.join("one")
-        let single = try #require(try groups.news("one"))
+        let single = try #require(try groups.assignmentUpdate("one"))
         let kept = single.partitions[0]
         groups.step(.streamEnded(other, isGone: true))
-        #expect(try groups.news("one")?.partitions == [0, 1])
+        #expect(try groups.assignmentUpdate("one")?.partitions == [0, 1])
 
         try groups.commit("one", single.epoch, partition: kept, offset: 5)
         #expect(
@@ -69,7 +69,7 @@ import Testing
         var groups = TestGroups(partitions: 2)
         groups.join("one")
         groups.join("two")
-        let one = try #require(try groups.news("one"))
+        let one = try #require(try groups.assignmentUpdate("one"))
         let goes: Int32 = one.partitions == [0] ? 1 : 0
         try groups.commit("one", one.epoch, partition: goes, offset: 10)
         try groups.confirm("one", one.epoch, owned: one.partitions)
@@ -121,13 +121,14 @@ import Testing
     }
 
     /// The topic may have old records that the group does not want.
-    @Test func whereAGroupBeginsInTopicsThatWereThereIsLeftToItsMembers() throws {
+    @Test func membersChooseTheStartOffsetInExistingTopics() throws {
         var groups = TestGroups(partitions: 1, 1)
         groups.join("one")
-        var request = groups.heartbeat("one", try #require(try groups.news("one")).epoch)
+        var request = groups.heartbeat(
+            "one", try #require(try groups.assignmentUpdate("one")).epoch)
         request.topics = ["a", "b"]
         _ = try groups.call { .heartbeat(request, $0) }
-        #expect(try groups.news("one")?.partitions == [0, 0])
+        #expect(try groups.assignmentUpdate("one")?.partitions == [0, 0])
         try groups.takeOver()
         #expect(groups.committed == [:])
     }
@@ -161,7 +162,7 @@ import Testing
     @Test func offsetsExpireWhenTheGroupHasBeenEmptyForLong() throws {
         var groups = TestGroups(partitions: 1)
         let stream = groups.join("one")
-        let epoch = try #require(try groups.news("one")).epoch
+        let epoch = try #require(try groups.assignmentUpdate("one")).epoch
         try groups.commit("one", epoch, partition: 0, offset: 7)
         groups.wait(groups.settings.offsetsRetention * 2)
         #expect(groups.committed == [0: 7], "the group has a member")
@@ -175,7 +176,7 @@ import Testing
         #expect(groups.coordinator.summaries.isEmpty)
     }
 
-    @Test func offsetsFromOutsideExpireToo() throws {
+    @Test func offsetsCommittedByNonMembersExpireToo() throws {
         var groups = TestGroups(partitions: 2)
         try groups.commit(partition: 0, offset: 7)
         groups.wait(groups.settings.offsetsRetention / 2)
@@ -187,7 +188,7 @@ import Testing
     @Test func aGroupIsDeletedWithItsOffsetsOnceItIsEmpty() throws {
         var groups = TestGroups(partitions: 1)
         let stream = groups.join("one")
-        let epoch = try #require(try groups.news("one")).epoch
+        let epoch = try #require(try groups.assignmentUpdate("one")).epoch
         try groups.commit("one", epoch, partition: 0, offset: 7)
         let name = groups.group
         #expect(fails(with: .nonEmptyGroup) { _ = try groups.call { .deleteGroup(name, $0) } })
@@ -205,11 +206,11 @@ import Testing
         let name = groups.group
         let partitions = [groups.partition(0), groups.partition(0, topic: 1)]
         guard
-            case .committed(let refusals) = try groups.call({
+            case .committed(let rejections) = try groups.call({
                 .deleteOffsets(group: name, partitions, $0)
             })
         else { return }
-        #expect(refusals.map { $0?.code } == [nil, .groupSubscribedToTopic])
+        #expect(rejections.map { $0?.code } == [nil, .groupSubscribedToTopic])
         #expect(groups.committed == [:])
     }
 

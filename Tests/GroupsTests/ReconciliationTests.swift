@@ -6,42 +6,43 @@ import Testing
     @Test func theFirstMemberGetsEverything() throws {
         var groups = TestGroups(partitions: 3)
         groups.join("one")
-        #expect(try groups.news("one")?.partitions == [0, 1, 2])
+        #expect(try groups.assignmentUpdate("one")?.partitions == [0, 1, 2])
         #expect(groups.state == .stable)
     }
 
-    @Test func aPartitionWaitsUntilItsOwnerHasGivenItUp() throws {
+    @Test func aPartitionWaitsUntilItsOwnerHasRevokedIt() throws {
         var groups = TestGroups(partitions: 2)
         groups.join("one")
-        let first = try #require(try groups.news("one"))
+        let first = try #require(try groups.assignmentUpdate("one"))
         groups.join("two")
 
-        let reduced = try #require(try groups.news("one"))
+        let reduced = try #require(try groups.assignmentUpdate("one"))
         #expect(reduced.partitions.count == 1)
         #expect(reduced.epoch == first.epoch, "the epoch rises only with what a member is given")
-        #expect(try groups.news("two")?.partitions == [])
+        #expect(try groups.assignmentUpdate("two")?.partitions == [])
         #expect(groups.state == .reconciling)
 
         try groups.confirm("one", first.epoch, owned: reduced.partitions)
-        let moved = try #require(try groups.news("two"))
+        let moved = try #require(try groups.assignmentUpdate("two"))
         #expect(Set(moved.partitions).union(reduced.partitions) == [0, 1])
         #expect(moved.partitions.count == 1)
         #expect(groups.state == .stable)
-        #expect(try groups.news("one") == nil, "nothing has changed for the first member")
+        #expect(
+            try groups.assignmentUpdate("one") == nil, "nothing has changed for the first member")
     }
 
     @Test func aMemberThatKeepsItsPartitionsNoticesNothing() throws {
         var groups = TestGroups(partitions: 2)
         groups.join("one")
         groups.join("two")
-        let one = try #require(try groups.news("one"))
+        let one = try #require(try groups.assignmentUpdate("one"))
         try groups.confirm("one", one.epoch, owned: one.partitions)
-        _ = try groups.news("two")
+        _ = try groups.assignmentUpdate("two")
 
         groups.join("three")
-        #expect(try groups.news("one") == nil)
-        #expect(try groups.news("two") == nil)
-        #expect(try groups.news("three")?.partitions == [])
+        #expect(try groups.assignmentUpdate("one") == nil)
+        #expect(try groups.assignmentUpdate("two") == nil)
+        #expect(try groups.assignmentUpdate("three")?.partitions == [])
         try groups.commit("one", one.epoch, partition: one.partitions[0], offset: 1)
     }
 
@@ -49,15 +50,15 @@ import Testing
         var groups = TestGroups(partitions: 2)
         groups.join("one", releasesAtOnce: true)
         groups.join("two")
-        #expect(try groups.news("one")?.partitions.count == 1)
-        #expect(try groups.news("two")?.partitions.count == 1)
+        #expect(try groups.assignmentUpdate("one")?.partitions.count == 1)
+        #expect(try groups.assignmentUpdate("two")?.partitions.count == 1)
         #expect(groups.state == .stable)
     }
 
     @Test func theNextOwnerBeginsWhereTheLastOneStopped() throws {
         var groups = TestGroups(partitions: 1)
         groups.join("one")
-        let epoch = try #require(try groups.news("one")).epoch
+        let epoch = try #require(try groups.assignmentUpdate("one")).epoch
         groups.join("two")
         try groups.commit("one", epoch, partition: 0, offset: 42)
         let name = groups.group
@@ -73,25 +74,27 @@ import Testing
         var groups = TestGroups(partitions: 2)
         groups.join("slow") { $0.rebalanceTimeout = .seconds(60) }
         groups.join("next")
-        _ = try groups.news("slow")
+        _ = try groups.assignmentUpdate("slow")
         groups.wait(.seconds(59))
-        #expect(try groups.news("next")?.partitions == [])
+        #expect(try groups.assignmentUpdate("next")?.partitions == [])
         groups.wait(.seconds(1))
-        #expect(fails(with: .fencedMemberEpoch) { _ = try groups.news("slow") })
-        #expect(try groups.news("next")?.partitions == [0, 1])
+        #expect(fails(with: .fencedMemberEpoch) { _ = try groups.assignmentUpdate("slow") })
+        #expect(try groups.assignmentUpdate("next")?.partitions == [0, 1])
     }
 
     @Test func aReturnedPartitionIsAssignedInANewEpoch() throws {
         var groups = TestGroups(partitions: 2)
         groups.join("one")
-        let first = try #require(try groups.news("one"))
+        let first = try #require(try groups.assignmentUpdate("one"))
         let stream = groups.join("two")
-        let reduced = try #require(try groups.news("one"))
+        let reduced = try #require(try groups.assignmentUpdate("one"))
         groups.step(.streamEnded(stream, isGone: true))
-        #expect(try groups.news("one") == nil, "it may be about to stop, and has to say so first")
+        #expect(
+            try groups.assignmentUpdate("one") == nil,
+            "it may be about to stop, and has to say so first")
 
         try groups.confirm("one", first.epoch, owned: reduced.partitions)
-        let again = try #require(try groups.news("one"))
+        let again = try #require(try groups.assignmentUpdate("one"))
         #expect(again.partitions == [0, 1])
         #expect(again.epoch > first.epoch)
     }
@@ -99,25 +102,25 @@ import Testing
     @Test func newPartitionsAreAssigned() throws {
         var groups = TestGroups(partitions: 1)
         groups.join("one")
-        _ = try groups.news("one")
+        _ = try groups.assignmentUpdate("one")
         groups.changeTopics { $0.all[0].partitionCount = 3 }
-        #expect(try groups.news("one")?.partitions == [0, 1, 2])
+        #expect(try groups.assignmentUpdate("one")?.partitions == [0, 1, 2])
     }
 
     @Test func changesThatConcernNoMemberCostNothing() throws {
         var groups = TestGroups(partitions: 1, 1)
         groups.join("one")
-        _ = try groups.news("one")
+        _ = try groups.assignmentUpdate("one")
         let records = groups.log.count
         groups.changeTopics { $0.all[1].partitionCount = 3 }
-        #expect(try groups.news("one") == nil)
+        #expect(try groups.assignmentUpdate("one") == nil)
         #expect(groups.log.count == records)
     }
 
     @Test func partitionsOfATopicThatIsNotKnownYetStayWhereTheyAre() throws {
         var groups = TestGroups(partitions: 2, 1)
         groups.join("one") { $0.topics = ["a", "b"] }
-        #expect(try groups.news("one")?.partitions == [0, 1, 0])
+        #expect(try groups.assignmentUpdate("one")?.partitions == [0, 1, 0])
         // A broker with stale metadata takes over.
         groups.changeTopics { $0.all.removeFirst() }
         groups.join("two") { $0.topics = ["a", "b"] }
@@ -142,12 +145,12 @@ import Testing
     @Test func aLargeGroupCombinesChanges() throws {
         var groups = TestGroups(partitions: 300)
         groups.join("first")
-        #expect(try groups.news("first")?.partitions.count == 300)
+        #expect(try groups.assignmentUpdate("first")?.partitions.count == 300)
         groups.join("second")
         groups.join("third")
         #expect(groups.state == .assigning)
-        #expect(try groups.news("first") == nil)
+        #expect(try groups.assignmentUpdate("first") == nil)
         groups.wait(.seconds(1))
-        #expect(try groups.news("first")?.partitions.count == 100)
+        #expect(try groups.assignmentUpdate("first")?.partitions.count == 100)
     }
 }

@@ -40,7 +40,7 @@ final class ScenarioRunner {
         } catch {
             output.append("\(error)")
         }
-        output += news()
+        output += assignmentUpdates()
         return output.isEmpty ? "ok" : output.joined(separator: "\n")
     }
 
@@ -83,14 +83,15 @@ final class ScenarioRunner {
     }
 
     /// The events that members have received since the last command.
-    private func news() -> [String] {
+    private func assignmentUpdates() -> [String] {
         members.keys.sorted().compactMap { id in
             guard members[id]?.hasEnded == false else { return nil }
             do {
-                guard let told = try groups.news(id) else { return nil }
-                members[id]?.epoch = told.epoch
-                members[id]?.partitions = told.partitions
-                return "\(id) may read \(text(told.partitions)) in epoch \(told.epoch)"
+                guard let sentAssignment = try groups.assignmentUpdate(id) else { return nil }
+                members[id]?.epoch = sentAssignment.epoch
+                members[id]?.partitions = sentAssignment.partitions
+                return
+                    "\(id) may read \(text(sentAssignment.partitions)) in epoch \(sentAssignment.epoch)"
             } catch {
                 members[id]?.hasEnded = true
                 return "\(id) is out: \((error as? Failure)?.code?.name ?? "\(error)")"

@@ -3,23 +3,23 @@ import Groups
 import Testing
 
 @Suite struct SubscriptionTests {
-    @Test func aPatternFindsTopicsThatComeLater() throws {
+    @Test func aPatternMatchesTopicsCreatedLater() throws {
         var groups = TestGroups(partitions: 1)
         groups.join("one") {
             $0.topics = []
             $0.topicPattern = "(a|log-.*)"
         }
-        #expect(try groups.news("one")?.partitions == [0])
+        #expect(try groups.assignmentUpdate("one")?.partitions == [0])
         groups.changeTopics {
             $0.all.append(GroupTopic(id: TestGroups.id(8), name: "log-web", partitionCount: 2))
         }
-        #expect(try groups.news("one")?.partitions == [0, 0, 1])
+        #expect(try groups.assignmentUpdate("one")?.partitions == [0, 0, 1])
     }
 
-    @Test func aPatternThatIsNoneIsRefused() throws {
+    @Test func anInvalidPatternIsRejected() throws {
         var groups = TestGroups(partitions: 1)
         groups.join("one") { $0.topicPattern = "(a" }
-        #expect(fails(with: .invalidRegularExpression) { _ = try groups.news("one") })
+        #expect(fails(with: .invalidRegularExpression) { _ = try groups.assignmentUpdate("one") })
         #expect(groups.state == nil)
     }
 
@@ -28,32 +28,32 @@ import Testing
         groups.checksInvariants = false
         let long = String(repeating: "x", count: 130_000)
         for member in 0..<129 { groups.join("\(member)") { $0.topics = [long] } }
-        #expect(try groups.news("128") != nil)
+        #expect(try groups.assignmentUpdate("128") != nil)
         groups.join("one too many") { $0.topics = [long] }
-        #expect(fails(with: .invalidRequest) { _ = try groups.news("one too many") })
+        #expect(fails(with: .invalidRequest) { _ = try groups.assignmentUpdate("one too many") })
         groups.join("0") { $0.topics = ["a"] }
         groups.join("another") { $0.topics = [long] }
-        #expect(try groups.news("another") != nil)
+        #expect(try groups.assignmentUpdate("another") != nil)
     }
 
     @Test func aSubscriptionChangesWhileTheMemberStays() throws {
         var groups = TestGroups(partitions: 1, 2)
         groups.join("one")
-        let told = try #require(try groups.news("one"))
-        var request = groups.heartbeat("one", told.epoch)
+        let sentAssignment = try #require(try groups.assignmentUpdate("one"))
+        var request = groups.heartbeat("one", sentAssignment.epoch)
         request.topics = ["b"]
         _ = try groups.call { .heartbeat(request, $0) }
-        #expect(try groups.news("one")?.partitions == [])
-        try groups.confirm("one", told.epoch, owned: [])
-        #expect(try groups.news("one")?.partitions == [0, 1])
+        #expect(try groups.assignmentUpdate("one")?.partitions == [])
+        try groups.confirm("one", sentAssignment.epoch, owned: [])
+        #expect(try groups.assignmentUpdate("one")?.partitions == [0, 1])
     }
 
     @Test func aDeletedTopicIsTakenFromItsReaders() throws {
         var groups = TestGroups(partitions: 1, 1)
         groups.join("one") { $0.topics = ["a", "b"] }
-        #expect(try groups.news("one")?.partitions.count == 2)
+        #expect(try groups.assignmentUpdate("one")?.partitions.count == 2)
         groups.changeTopics { $0.delete("b") }
-        #expect(try groups.news("one")?.partitions.count == 1)
+        #expect(try groups.assignmentUpdate("one")?.partitions.count == 1)
     }
 
     @Test func theAssignorThatMostMembersWantIsUsed() throws {
@@ -67,7 +67,7 @@ import Testing
     @Test func anUnknownAssignorIsRefused() throws {
         var groups = TestGroups(partitions: 1)
         groups.join("one") { $0.assignor = "mine" }
-        #expect(fails(with: .unsupportedAssignor) { _ = try groups.news("one") })
+        #expect(fails(with: .unsupportedAssignor) { _ = try groups.assignmentUpdate("one") })
     }
 
     // MARK: Client-side assignors
@@ -96,7 +96,7 @@ import Testing
             group: groups.group, member: "one", memberEpoch: task.memberEpoch,
             groupEpoch: task.groupEpoch, assignments: ["one": task.partitions])
         #expect(try groups.call { .propose(proposal, $0) } == .done)
-        #expect(try groups.news("one")?.partitions == [0, 1, 2])
+        #expect(try groups.assignmentUpdate("one")?.partitions == [0, 1, 2])
         #expect(
             fails(with: .rebalanceInProgress) { _ = try groups.call { .propose(proposal, $0) } })
     }
@@ -116,8 +116,8 @@ import Testing
     @Test func theCoordinatorAssignsWhenTheMemberDoesNot() throws {
         var groups = TestGroups(partitions: 3)
         joinWithOwnAssignor(&groups, "one")
-        #expect(try groups.news("one")?.partitions == [])
+        #expect(try groups.assignmentUpdate("one")?.partitions == [])
         groups.wait(groups.settings.rebalanceTimeout)
-        #expect(try groups.news("one")?.partitions == [0, 1, 2])
+        #expect(try groups.assignmentUpdate("one")?.partitions == [0, 1, 2])
     }
 }

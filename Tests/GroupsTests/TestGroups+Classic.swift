@@ -43,7 +43,7 @@ extension TestGroups {
 
     /// The JoinGroup response, with the members' names instead of their ids.
     mutating func joined(_ call: UInt64) throws -> ClassicJoinResponse {
-        guard case .classicJoined(var joined) = try answer(call) else {
+        guard case .classicJoined(var joined) = try awaitResponse(call) else {
             throw Failure(.unknownServerError, "not a join response")
         }
         joined.member = name(joined.member)
@@ -88,7 +88,7 @@ extension TestGroups {
 
     /// The partitions in a SyncGroup response.
     mutating func synced(_ call: UInt64) throws -> [Int32] {
-        guard case .classicSynced(let synced) = try answer(call) else {
+        guard case .classicSynced(let synced) = try awaitResponse(call) else {
             throw Failure(.unknownServerError, "not a sync response")
         }
         // One topic at most: after its name comes the number of partitions.

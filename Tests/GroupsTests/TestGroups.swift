@@ -107,13 +107,13 @@ struct TestGroups {
 
     @discardableResult
     mutating func call(_ input: (PendingRequestID) -> GroupInput) throws -> GroupResponse {
-        try answer(send(input))
+        try awaitResponse(send(input))
     }
 
     /// Returns the response to an earlier request.
-    mutating func answer(_ call: UInt64) throws -> GroupResponse {
-        let answer = deferredResponses.removeValue(forKey: call)
-        return try #require(answer, "the call waits").get()
+    mutating func awaitResponse(_ call: UInt64) throws -> GroupResponse {
+        let response = deferredResponses.removeValue(forKey: call)
+        return try #require(response, "the call waits").get()
     }
 
     /// Advances the clock, ticking the coordinator at each deadline.
@@ -178,23 +178,25 @@ struct TestGroups {
     @discardableResult
     mutating func confirm(_ member: String, _ epoch: Int32, owned: [Int32]) throws -> Int32 {
         let request = heartbeat(member, epoch, owned: owned)
-        guard case .heartbeat(let answer) = try call({ .heartbeat(request, $0) }) else { return -1 }
-        return answer.epoch
+        guard case .heartbeat(let response) = try call({ .heartbeat(request, $0) }) else {
+            return -1
+        }
+        return response.epoch
     }
 
     /// Returns the member's latest assignment, if there is a new one.
     ///
     /// - Throws: the error that ended its stream.
-    mutating func news(_ member: String) throws -> SentAssignment? {
+    mutating func assignmentUpdate(_ member: String) throws -> SentAssignment? {
         let stream = try #require(streams[member])
         if let failure = ended[stream] { throw failure }
-        var told: SentAssignment?
+        var sentAssignment: SentAssignment?
         for case .assigned(let assignment) in events.removeValue(forKey: stream) ?? [] {
-            told = SentAssignment(
+            sentAssignment = SentAssignment(
                 epoch: assignment.epoch,
                 partitions: assignment.partitions.map(\.partition.partition))
         }
-        return told
+        return sentAssignment
     }
 
     /// The last event of the member's stream.
@@ -213,10 +215,10 @@ struct TestGroups {
             partition: self.partition(partition), offset: offset, metadata: metadata)
         let request = OffsetCommitRequest(
             group: group, member: classicIDs[member] ?? member, epoch: epoch, entries: [entry])
-        if case .committed(let refusals) = try call({ .commit(request, $0) }),
-            let refusal = refusals.first ?? nil
+        if case .committed(let rejections) = try call({ .commit(request, $0) }),
+            let rejection = rejections.first ?? nil
         {
-            throw refusal
+            throw rejection
         }
     }
 

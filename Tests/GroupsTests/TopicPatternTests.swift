@@ -71,14 +71,14 @@ import Testing
         ("a(?=b)", "character 2 ('(')", "not known"),
         ("a(?<!b)", "character 2 ('(')", "not known"),
     ])
-    func errorsNameThePlace(pattern: String, place: String, reason: String) {
+    func errorsNameThePosition(pattern: String, place: String, reason: String) {
         let failure = #expect(throws: Failure.self) { try TopicPattern(pattern) }
         #expect(failure?.code == .invalidRegularExpression)
         #expect(failure?.message.contains(place) == true, "\(failure?.message ?? "")")
         #expect(failure?.message.contains(reason) == true, "\(failure?.message ?? "")")
     }
 
-    @Test func patternsFromStrangersAreBounded() {
+    @Test func untrustedPatternsAreBounded() {
         for text in [
             String(repeating: "a", count: 1_000_000), String(repeating: "(", count: 10_000),
             String(repeating: "(a{9}", count: 90) + String(repeating: "){9}", count: 90),

@@ -47,17 +47,19 @@ import Testing
     func theNextOwnerWaits() throws {
         var groups = TestGroups(partitions: 1)
         let stream = groups.join("one")
-        let epoch = try #require(try groups.news("one")).epoch
+        let epoch = try #require(try groups.assignmentUpdate("one")).epoch
         try send(5, number: 1, as: "one", epoch: epoch, &groups)
         groups.step(.streamEnded(stream, isGone: true))
         groups.join("two")
-        #expect(try groups.news("two")?.partitions == [])
+        #expect(try groups.assignmentUpdate("two")?.partitions == [])
         #expect(
             fails(with: .unknownMemberID) {
                 try send(6, number: 1, as: "one", epoch: epoch, &groups)
             })
         try end(number: 1, commits: true, &groups)
-        guard case .assigned(let told)? = groups.lastEvent("two") else { throw CancellationError() }
-        #expect(told.partitions.map(\.committed?.offset) == [5])
+        guard case .assigned(let sentAssignment)? = groups.lastEvent("two") else {
+            throw CancellationError()
+        }
+        #expect(sentAssignment.partitions.map(\.committed?.offset) == [5])
     }
 }

@@ -17,17 +17,17 @@ import Testing
                 stream.finish(trailers: HTTP2Headers(["status": "fine"]))
             }
         }
-        let (stream, answer) = try #require(pair.open())
+        let (stream, response) = try #require(pair.open())
         stream.send([ByteBuffer(string: "hel"), ByteBuffer(string: "lo")])
         stream.finish()
         try pair.exchange()
         let request = try #require(pair.serverOwner.opened.first)
         #expect(request.stream.headers[":path"] == "/a/B")
         #expect(request.recorder.body == Array("hello".utf8))
-        #expect(answer.body == Array("abcdef".utf8))
-        #expect(answer.headers.map { $0.count } == [1, 1])
-        #expect(answer.headers.last?["status"] == "fine")
-        #expect(answer.ends == [.complete])
+        #expect(response.body == Array("abcdef".utf8))
+        #expect(response.headers.map { $0.count } == [1, 1])
+        #expect(response.headers.last?["status"] == "fine")
+        #expect(response.ends == [.complete])
         #expect(request.recorder.ends == [.complete])
         #expect(pair.client.streams.isEmpty && pair.server.streams.isEmpty)
     }
@@ -206,13 +206,13 @@ import Testing
         let client = pair.client
         #expect(client.silentSince == nil)
         client.confirmContact(within: .seconds(2))
-        let asked = pair.loop.now
+        let requestedAt = pair.loop.now
         pair.loop.advanceTime(by: .seconds(1))
         // It is too soon for another one.
         client.confirmContact(within: .seconds(2))
-        #expect(client.silentSince == asked)
+        #expect(client.silentSince == requestedAt)
         try pair.exchange()
-        #expect(client.silentSince == nil && client.lastContact == asked)
+        #expect(client.silentSince == nil && client.lastContact == requestedAt)
         pair.loop.advanceTime(by: .seconds(1))
         client.confirmContact(within: .seconds(2))
         #expect(client.silentSince == pair.loop.now)

@@ -93,13 +93,13 @@ import Testing
         var reader = KafkaReader(bytes, version: 0, isFlexible: false, cost: RequestCost())
         let first: [Int32] = try reader.integers()
         #expect(first == [0])
-        var refusal: KafkaWireError?
+        var rejection: KafkaWireError?
         do throws(KafkaWireError) {
             let _: [Int32] = try reader.integers()
         } catch {
-            refusal = error
+            rejection = error
         }
-        #expect(refusal == KafkaWireError.refused(.tooManyElements))
+        #expect(rejection == KafkaWireError.refused(.tooManyElements))
     }
 
     @Test func aListOfBytesIsChargedByItsSize() throws {

@@ -16,10 +16,10 @@ import Testing
 
     @Test func aVoterIsAddedWithItsAddressAndDirectory() async throws {
         try await FakeNode.with { node, admin in
-            node.answer("Quorum/AddVoter") { (_: WireAddVoterRequest) in
-                var answer = WireAddVoterResponse()
-                answer.voters = [.voter(4)]
-                return .success(answer)
+            node.respond("Quorum/AddVoter") { (_: WireAddVoterRequest) in
+                var response = WireAddVoterResponse()
+                response.voters = [.voter(4)]
+                return .success(response)
             }
             let voters = try await admin.addVoter(4, at: address, directoryID: "d")
             #expect(voters.map(\.id) == [4])
@@ -29,17 +29,17 @@ import Testing
         }
     }
 
-    @Test func addingAVoterIsRepeatedAfterALostResponse() async throws {
+    @Test func addingAVoterIsRetriedAfterALostResponse() async throws {
         try await FakeNode.with { node, admin in
             let attempts = Atomic<Int>(0)
-            node.answer("Quorum/AddVoter") {
+            node.respond("Quorum/AddVoter") {
                 (_: WireAddVoterRequest) -> Result<WireAddVoterResponse, Failure> in
                 guard attempts.add(1, ordering: .relaxed).newValue > 1 else {
                     return .failure(Failure(status: .unavailable, "the response is lost"))
                 }
-                var answer = WireAddVoterResponse()
-                answer.voters = [.voter(4)]
-                return .success(answer)
+                var response = WireAddVoterResponse()
+                response.voters = [.voter(4)]
+                return .success(response)
             }
             let voters = try await admin.addVoter(4, at: address)
             #expect(voters.map(\.id) == [4])
@@ -49,7 +49,7 @@ import Testing
 
     @Test func addingAnExistingVoterIsAnError() async throws {
         try await FakeNode.with { node, admin in
-            node.answer("Quorum/AddVoter") { (_: WireAddVoterRequest) in
+            node.respond("Quorum/AddVoter") { (_: WireAddVoterRequest) in
                 Result<WireAddVoterResponse, Failure>.failure(
                     Failure(.duplicateVoter, "4 is a voter"))
             }
@@ -62,7 +62,7 @@ import Testing
     @Test func removingAVoterSucceedsAfterALostResponse() async throws {
         try await FakeNode.with { node, admin in
             let attempts = Atomic<Int>(0)
-            node.answer("Quorum/RemoveVoter") { (_: WireRemoveVoterRequest) in
+            node.respond("Quorum/RemoveVoter") { (_: WireRemoveVoterRequest) in
                 let attempt = attempts.add(1, ordering: .relaxed).newValue
                 let error =
                     attempt == 1
@@ -70,10 +70,10 @@ import Testing
                     : Failure(.voterNotFound, "no such voter")
                 return Result<WireRemoveVoterResponse, Failure>.failure(error)
             }
-            node.answer("Quorum/DescribeQuorum") { (_: WireDescribeQuorumRequest) in
-                var answer = WireDescribeQuorumResponse()
-                answer.voters = [.voter(1)]
-                return .success(answer)
+            node.respond("Quorum/DescribeQuorum") { (_: WireDescribeQuorumRequest) in
+                var response = WireDescribeQuorumResponse()
+                response.voters = [.voter(1)]
+                return .success(response)
             }
             let voters = try await admin.removeVoter(4)
             #expect(voters.map(\.id) == [1])
@@ -83,28 +83,28 @@ import Testing
     @Test func retriesOfATransferWithoutATargetUseTheSameVoter() async throws {
         try await FakeNode.with { node, admin in
             let attempts = Atomic<Int>(0)
-            node.answer("Quorum/DescribeQuorum") { (_: WireDescribeQuorumRequest) in
-                var answer = WireDescribeQuorumResponse()
-                answer.leaderID = 1
+            node.respond("Quorum/DescribeQuorum") { (_: WireDescribeQuorumRequest) in
+                var response = WireDescribeQuorumResponse()
+                response.leaderID = 1
                 let ends: [(Int32, Int64)] = [(1, 9), (2, 7), (3, 9), (4, 9)]
-                answer.voters = ends.map { id, end in
+                response.voters = ends.map { id, end in
                     var voter = WireQuorumReplica.voter(id)
                     voter.logEndOffset = end
                     if id != 4 { voter.lag = 9 - end }
                     return voter
                 }
-                return .success(answer)
+                return .success(response)
             }
-            node.answer("Quorum/TransferLeadership") {
+            node.respond("Quorum/TransferLeadership") {
                 (request: WireTransferLeadershipRequest)
                     -> Result<WireTransferLeadershipResponse, Failure> in
                 guard attempts.add(1, ordering: .relaxed).newValue > 1 else {
                     return .failure(Failure(status: .unavailable, "the response is lost"))
                 }
-                var answer = WireTransferLeadershipResponse()
-                answer.leaderID = request.to
-                answer.leaderEpoch = 5
-                return .success(answer)
+                var response = WireTransferLeadershipResponse()
+                response.leaderID = request.to
+                response.leaderEpoch = 5
+                return .success(response)
             }
             let leader = try await admin.transferLeadership()
             #expect(leader == QuorumLeader(id: 3, epoch: 5))
@@ -112,11 +112,11 @@ import Testing
         }
     }
 
-    @Test func aControllerAsBootstrapServerLeadsToTheBrokers() async throws {
+    @Test func brokersAreDiscoveredThroughABootstrapController() async throws {
         try await FakeCluster.with(brokers: 1) { cluster, client in
             let broker = try #require(client.core.configuration.bootstrap.first)
             try await FakeNode.with { node, admin in
-                node.answer("Admin/DescribeNode") {
+                node.respond("Admin/DescribeNode") {
                     (_: WireDescribeNodeRequest) -> Result<WireDescribeNodeResponse, Failure> in
                     var known = WireClusterNode()
                     known.host = broker.host
@@ -135,7 +135,7 @@ import Testing
 
     @Test func configChangesCarryTheResourceAndKeys() async throws {
         try await FakeNode.with { node, admin in
-            node.answer("Admin/AlterConfigs") { (_: WireAlterConfigsRequest) in
+            node.respond("Admin/AlterConfigs") { (_: WireAlterConfigsRequest) in
                 .success(WireAlterConfigsResponse())
             }
             try await admin.alterConfigs(
@@ -155,12 +155,16 @@ import Testing
 
     @Test func metadataIsAListOfNamesOrAValue() async throws {
         try await FakeNode.with { node, admin in
-            node.answer("Quorum/ShowMetadata") { (request: WireShowMetadataRequest) in
-                var answer = WireShowMetadataResponse()
-                answer.path = request.path
-                answer.offset = 7
-                if request.path == "/" { answer.entries = ["brokers"] } else { answer.value = "1" }
-                return .success(answer)
+            node.respond("Quorum/ShowMetadata") { (request: WireShowMetadataRequest) in
+                var response = WireShowMetadataResponse()
+                response.path = request.path
+                response.offset = 7
+                if request.path == "/" {
+                    response.entries = ["brokers"]
+                } else {
+                    response.value = "1"
+                }
+                return .success(response)
             }
             let root = try await admin.showMetadata()
             #expect(root == MetadataEntry(path: "/", content: .directory(["brokers"]), offset: 7))
@@ -171,7 +175,7 @@ import Testing
 
     @Test func aFeatureHasNoSupportedLevelsUntilAllNodesHaveReported() async throws {
         try await FakeNode.with { node, admin in
-            node.answer("Admin/DescribeFeatures") { (_: WireDescribeFeaturesRequest) in
+            node.respond("Admin/DescribeFeatures") { (_: WireDescribeFeaturesRequest) in
                 var known = WireFeatureDescription()
                 known.name = "b"
                 known.finalizedLevel = 1
@@ -182,9 +186,9 @@ import Testing
                 var nothingInCommon = known
                 nothingInCommon.name = "c"
                 nothingInCommon.minSupportedLevel = 3
-                var answer = WireDescribeFeaturesResponse()
-                answer.features = [known, unknown, nothingInCommon]
-                return .success(answer)
+                var response = WireDescribeFeaturesResponse()
+                response.features = [known, unknown, nothingInCommon]
+                return .success(response)
             }
             let features = try await admin.describeFeatures()
             #expect(features.map(\.name) == ["a", "b", "c"])
@@ -195,14 +199,14 @@ import Testing
 
     @Test func theQuorumDescriptionIncludesLogAndSnapshotIfReported() async throws {
         try await FakeNode.with { node, admin in
-            node.answer("Quorum/DescribeQuorum") { (_: WireDescribeQuorumRequest) in
-                var answer = WireDescribeQuorumResponse()
-                answer.leaderID = 4
-                answer.logStartOffset = 10
-                answer.logEndOffset = 20
-                answer.snapshot.endOffset = 15
-                answer.snapshot.epoch = 2
-                return .success(answer)
+            node.respond("Quorum/DescribeQuorum") { (_: WireDescribeQuorumRequest) in
+                var response = WireDescribeQuorumResponse()
+                response.leaderID = 4
+                response.logStartOffset = 10
+                response.logEndOffset = 20
+                response.snapshot.endOffset = 15
+                response.snapshot.epoch = 2
+                return .success(response)
             }
             let quorum = try await admin.describeQuorum()
             #expect(quorum.logStartOffset == 10 && quorum.logEndOffset == 20)
@@ -249,7 +253,7 @@ private final class FakeNode: Sendable {
         try result.get()
     }
 
-    func answer<Request: Message & Sendable, Response: Message & Sendable>(
+    func respond<Request: Message & Sendable, Response: Message & Sendable>(
         _ method: String, _ body: @escaping @Sendable (Request) -> Result<Response, Failure>
     ) {
         handlers.withLock { handlers in
@@ -257,7 +261,7 @@ private final class FakeNode: Sendable {
                 guard let request = try? call.decode(Request.self) else { return }
                 self.last.withLock { $0 = request }
                 switch body(request) {
-                case .success(let answer): call.respond(answer)
+                case .success(let response): call.respond(response)
                 case .failure(let error): call.fail(error)
                 }
             }

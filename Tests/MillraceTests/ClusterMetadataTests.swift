@@ -25,49 +25,51 @@ import Testing
     @Test func onlyANewerLeaderHintIsApplied() {
         var metadata = ClusterMetadata()
         metadata.merge(.describing("t", leaders: [(leader: 2, epoch: 5)]))
-        func learn(_ epoch: LeaderEpoch, partition: Int32 = 0, topic: String = "t") -> Bool {
+        func applyHint(_ epoch: LeaderEpoch, partition: Int32 = 0, topic: String = "t") -> Bool {
             metadata.updateLeader(
                 CurrentLeader(id: 3, epoch: epoch, host: "three", port: 3), of: partition, in: topic
             )
         }
-        let older = [learn(4), learn(5), learn(6, partition: 1), learn(6, topic: "unknown")]
+        let older = [
+            applyHint(4), applyHint(5), applyHint(6, partition: 1), applyHint(6, topic: "unknown"),
+        ]
         #expect(older == [false, false, false, false])
         #expect(metadata.leader(of: 0, in: "t")?.broker == 2)
-        let newer = learn(6)
+        let newer = applyHint(6)
         #expect(newer)
         #expect(
             metadata.leader(of: 0, in: "t")?.address == BrokerAddress(host: "three", port: 3))
-        let again = learn(6)
+        let again = applyHint(6)
         #expect(!again)
     }
 
     @Test func aLeaderHintForADeletedTopicOfTheSameNameIsIgnored() {
         var metadata = ClusterMetadata()
         metadata.merge(.describing("t", id: .secondTest, leaders: [(leader: 2, epoch: 0)]))
-        func learn(_ epoch: LeaderEpoch, of id: TopicID) -> Bool {
+        func applyHint(_ epoch: LeaderEpoch, of id: TopicID) -> Bool {
             let leader = CurrentLeader(id: 1, epoch: epoch, host: "one", port: 1, topic: id)
             return metadata.updateLeader(leader, of: 0, in: "t")
         }
-        let old = learn(20, of: .firstTest)
+        let old = applyHint(20, of: .firstTest)
         #expect(!old)
         #expect(metadata.leader(of: 0, in: "t")?.broker == 2)
-        let new = learn(1, of: .secondTest)
+        let new = applyHint(1, of: .secondTest)
         #expect(new)
     }
 
     @Test func partitionsOutsideAnyRangeAreIgnored() {
-        var answer = WireMetadataResponse.describing("t", leaders: [(leader: 1, epoch: 0)])
-        answer.topics[0].partitions[0].partition = -7
+        var response = WireMetadataResponse.describing("t", leaders: [(leader: 1, epoch: 0)])
+        response.topics[0].partitions[0].partition = -7
         var metadata = ClusterMetadata()
-        metadata.merge(answer)
+        metadata.merge(response)
         #expect(metadata.leader(of: 0, in: "t") == nil)
     }
 
     @Test func anErrorPersistsUntilTheTopicIsDescribed() {
         var metadata = ClusterMetadata()
-        var answer = WireMetadataResponse.describing("t", leaders: [])
-        answer.topics[0].error = "UNKNOWN_TOPIC_OR_PARTITION"
-        metadata.merge(answer)
+        var response = WireMetadataResponse.describing("t", leaders: [])
+        response.topics[0].error = "UNKNOWN_TOPIC_OR_PARTITION"
+        metadata.merge(response)
         #expect(metadata.topicErrors["t"] == "UNKNOWN_TOPIC_OR_PARTITION")
         metadata.merge(.describing("t", leaders: [(leader: 1, epoch: 0)]))
         #expect(metadata.topicErrors["t"] == nil)
@@ -84,8 +86,8 @@ extension WireMetadataResponse {
     static func describing(
         _ topic: String, id: TopicID = .firstTest, leaders: [(leader: Int32?, epoch: Int32)]
     ) -> WireMetadataResponse {
-        var answer = WireMetadataResponse()
-        answer.brokers = [Int32(1), 2].map { id in
+        var response = WireMetadataResponse()
+        response.brokers = [Int32(1), 2].map { id in
             var broker = WireBrokerNode()
             broker.id = id
             broker.host = "127.0.0.1"
@@ -102,7 +104,7 @@ extension WireMetadataResponse {
             if let leader = state.leader { partition.leader = leader }
             return partition
         }
-        answer.topics = [described]
-        return answer
+        response.topics = [described]
+        return response
     }
 }

@@ -21,25 +21,25 @@ import Testing
             voters: voters, brokers: [], metadataOffset: end, problems: [])
     }
 
-    private func survey(_ reports: NodeReport...) -> ClusterStatus {
-        var survey = ClusterStatus()
-        survey.reports = reports
-        return survey
+    private func status(_ reports: NodeReport...) -> ClusterStatus {
+        var status = ClusterStatus()
+        status.reports = reports
+        return status
     }
 
     @Test func anElectionNeedsTwoOfThreeVoters() {
         let voters = [voter(1), voter(2), voter(3)]
-        let lost = survey(report(3, voters: voters), report(9, .broker, voters: voters))
+        let lost = status(report(3, voters: voters), report(9, .broker, voters: voters))
         #expect(lost.liveVoters.map(\.id) == [3])
         #expect(lost.majority == 2 && !lost.canElectLeader)
-        #expect(survey(report(3, voters: voters), report(2, voters: voters)).canElectLeader)
+        #expect(status(report(3, voters: voters), report(2, voters: voters)).canElectLeader)
     }
 
     @Test func anUnreachableVoterIsUpWhileOthersHaveContactWithIt() {
         let now = [voter(1, lastContactMs: 300), voter(2, lastContactMs: 900), voter(3)]
-        #expect(survey(report(9, .broker, voters: now)).canElectLeader)
+        #expect(status(report(9, .broker, voters: now)).canElectLeader)
         let before = [voter(1, lastContactMs: 30_000), voter(2, lastContactMs: 900), voter(3)]
-        let lost = survey(report(9, .broker, voters: before))
+        let lost = status(report(9, .broker, voters: before))
         #expect(!lost.canElectLeader)
         #expect(lost.lastContact(with: 1)?.milliseconds == 30_000)
         #expect(lost.lastContact(with: 1)?.reportedBy.id == 9)
@@ -48,22 +48,22 @@ import Testing
 
     @Test func aControllerWithAnotherDirectoryIDIsNotTheSameVoter() {
         let voters = [voter(1, lastContactMs: 100)]
-        let survey = survey(
+        let status = status(
             report(1, directory: "new", voters: voters), report(9, .broker, voters: voters))
-        #expect(survey.liveVoters.isEmpty && !survey.canElectLeader)
+        #expect(status.liveVoters.isEmpty && !status.canElectLeader)
     }
 
     @Test func theNewestStateWins() {
         let old = report(1, epoch: 2, lastLeader: 1, end: 5, voters: [voter(1)])
         let new = report(
             2, epoch: 4, lastLeader: 3, end: 9, voters: [voter(1), voter(2), voter(3)])
-        let survey = survey(old, new)
-        #expect(survey.voters.count == 3)
-        #expect(survey.lastLeader == 3 && survey.leaderEpoch == 4)
+        let status = status(old, new)
+        #expect(status.voters.count == 3)
+        #expect(status.lastLeader == 3 && status.leaderEpoch == 4)
     }
 
     @Test func noElectionIsPossibleWithUnknownVoters() {
-        #expect(!survey(report(9, .broker, voters: [])).canElectLeader)
-        #expect(!survey().canElectLeader)
+        #expect(!status(report(9, .broker, voters: [])).canElectLeader)
+        #expect(!status().canElectLeader)
     }
 }

@@ -52,7 +52,7 @@ import Testing
         }
     }
 
-    @Test func latestStartsAfterWhatIsThere() async throws {
+    @Test func latestStartsAfterExistingRecords() async throws {
         try await FakeCluster.with { cluster, client in
             try await Self.fill(client, ["old"])
             let consumer = try Consumer(

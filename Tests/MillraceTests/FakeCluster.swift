@@ -59,7 +59,7 @@ final class FakeCluster: Sendable {
         var produces: [(broker: NodeID, bytes: Int, batches: Int)] = []
         var largestBatch = Int.max
         /// Brokers isolated from controllers and other brokers, each with its stale metadata.
-        var cutOff: [NodeID: [Partition]] = [:]
+        var isolated: [NodeID: [Partition]] = [:]
         /// Whether a controller is available to confirm the other brokers' metadata.
         var hasController = true
         var nextProducerID: Int64 = 0
@@ -70,15 +70,15 @@ final class FakeCluster: Sendable {
         var described: [Partition]?
 
         /// The partitions as the broker knows them.
-        func partitions(at broker: NodeID) -> [Partition] { cutOff[broker] ?? partitions }
+        func partitions(at broker: NodeID) -> [Partition] { isolated[broker] ?? partitions }
 
-        func refusal(of partition: Partition) -> Failure {
+        func rejection(of partition: Partition) -> Failure {
             Failure(
                 .notLeaderOrFollower, "ask another", currentLeader: namedLeader?(partition) ?? nil)
         }
 
         func unconfirmedMilliseconds(at broker: NodeID) -> Int64 {
-            hasController && cutOff[broker] == nil ? 0 : 5000
+            hasController && isolated[broker] == nil ? 0 : 5000
         }
     }
 
@@ -160,8 +160,8 @@ final class FakeCluster: Sendable {
     }
 
     /// Isolates the broker from everything but clients.
-    func cutOff(_ broker: NodeID) {
-        state.withLock { $0.cutOff[broker] = $0.partitions }
+    func isolate(_ broker: NodeID) {
+        state.withLock { $0.isolated[broker] = $0.partitions }
     }
 
     func moveLeader(of partition: Int = 0, to broker: NodeID?) {
@@ -185,12 +185,12 @@ final class FakeCluster: Sendable {
 
     private func metadata(_ call: ServerCall, at broker: NodeID) {
         let (request, ports) = (try? call.decode(WireMetadataRequest.self), ports.withLock { $0 })
-        let answer = state.withLock { state in
+        let response = state.withLock { state in
             state.metadataRequests += 1
-            var answer = WireMetadataResponse()
-            answer.clusterID = "fake"
-            answer.stalenessMs = state.unconfirmedMilliseconds(at: broker)
-            answer.brokers = ports.keys.sorted().map { id in
+            var response = WireMetadataResponse()
+            response.clusterID = "fake"
+            response.stalenessMs = state.unconfirmedMilliseconds(at: broker)
+            response.brokers = ports.keys.sorted().map { id in
                 var broker = WireBrokerNode()
                 broker.id = id.rawValue
                 broker.host = "127.0.0.1"
@@ -212,11 +212,11 @@ final class FakeCluster: Sendable {
                     topic[0].partitions = []
                     topic[0].error = "UNKNOWN_TOPIC_OR_PARTITION"
                 }
-                answer.topics += topic
+                response.topics += topic
             }
-            return answer
+            return response
         }
-        call.respond(answer)
+        call.respond(response)
     }
 
     private func produce(_ call: ServerCall, at broker: NodeID) {
@@ -227,10 +227,10 @@ final class FakeCluster: Sendable {
             let count = (try? RecordBatches.headers(of: batches))?.count ?? 0
             state.produces.append((broker, batches.readableBytes, count))
             // The followers are unreachable, so nothing is acknowledged.
-            if state.cutOff[broker] != nil { return nil }
+            if state.isolated[broker] != nil { return nil }
             let index = Int(request.partition)
             guard state.partitions[index].leader == broker else {
-                return .failure(state.refusal(of: state.partitions[index]))
+                return .failure(state.rejection(of: state.partitions[index]))
             }
             let fault = state.produceFaults.isEmpty ? nil : state.produceFaults.removeFirst()
             if case .refuse(let error) = fault { return .failure(error) }
@@ -251,12 +251,12 @@ final class FakeCluster: Sendable {
             var result = WireProduceResult()
             result.partition = request.partition
             result.baseOffset = base.rawValue
-            var answer = WireProduceResponse()
-            answer.results = [result]
-            return .success(answer)
+            var response = WireProduceResponse()
+            response.results = [result]
+            return .success(response)
         }
         switch outcome {
-        case .success(let answer): call.respond(answer)
+        case .success(let response): call.respond(response)
         case .failure(let error): call.fail(error)
         case nil: break
         }
@@ -269,9 +269,9 @@ final class FakeCluster: Sendable {
             return state.nextProducerID
         }
         guard let id else { return call.fail(Failure(.notController, "no producer ids available")) }
-        var answer = WireInitProducerIdResponse()
-        answer.producerID = id
-        call.respond(answer)
+        var response = WireInitProducerIdResponse()
+        response.producerID = id
+        call.respond(response)
     }
 
     private func fetch(_ call: ServerCall, at broker: NodeID) {
@@ -282,7 +282,7 @@ final class FakeCluster: Sendable {
             var partition = state.partitions(at: broker)[Int(request.partition)]
             if state.silent.contains(broker) { return nil }
             guard partition.leader == broker || request.fromReplica else {
-                return .failure(state.refusal(of: partition))
+                return .failure(state.rejection(of: partition))
             }
             if partition.leader != broker {
                 if let end = state.behind[broker] { partition.forget(from: end) }
@@ -295,10 +295,10 @@ final class FakeCluster: Sendable {
                     return partition.read(from: partition.end, maxBytes: 0)
                 }
             } else if let better = state.suggestions[request.rack] {
-                var answer = WireFetchResponse()
-                answer.highWatermark = partition.end.rawValue
-                answer.preferredReadReplica = better.rawValue
-                return .success(answer)
+                var response = WireFetchResponse()
+                response.highWatermark = partition.end.rawValue
+                response.preferredReadReplica = better.rawValue
+                return .success(response)
             }
             if !state.fetchFaults.isEmpty {
                 switch state.fetchFaults.removeFirst() {
@@ -312,17 +312,17 @@ final class FakeCluster: Sendable {
                 return .failure(Failure(.offsetOutOfRange, "what was read is not here"))
             }
             return partition.read(from: Offset(request.offset), maxBytes: Int(request.maxBytes))
-                .map { answer in
-                    var answer = answer
-                    answer.stalenessMs = state.unconfirmedMilliseconds(at: broker)
-                    return answer
+                .map { response in
+                    var response = response
+                    response.stalenessMs = state.unconfirmedMilliseconds(at: broker)
+                    return response
                 }
         }
         switch outcome {
-        case .success(let answer) where answer.recordBatches.isEmpty:
+        case .success(let response) where response.recordBatches.isEmpty:
             // Delay an empty response, as a real broker does.
-            call.eventLoop.scheduleTask(in: .milliseconds(2)) { call.respond(answer) }
-        case .success(let answer): call.respond(answer)
+            call.eventLoop.scheduleTask(in: .milliseconds(2)) { call.respond(response) }
+        case .success(let response): call.respond(response)
         case .failure(let error): call.fail(error)
         case nil: break
         }
@@ -339,7 +339,7 @@ final class FakeCluster: Sendable {
         guard partition.leader == broker else {
             return call.fail(Failure(.notLeaderOrFollower, "ask another"))
         }
-        var answer = WireListOffsetsResponse()
+        var response = WireListOffsetsResponse()
         var offset: Offset? = partition.start
         switch request.position {
         case .latest: offset = partition.end
@@ -349,9 +349,9 @@ final class FakeCluster: Sendable {
             }
         default: break
         }
-        if let offset { answer.offset = offset.rawValue }
-        answer.stalenessMs = unconfirmedMilliseconds
-        call.respond(answer)
+        if let offset { response.offset = offset.rawValue }
+        response.stalenessMs = unconfirmedMilliseconds
+        call.respond(response)
     }
 }
 
@@ -402,9 +402,9 @@ extension FakeCluster.Partition {
         guard offset >= start, offset <= end else {
             return .failure(Failure(.offsetOutOfRange, "\(offset) is not in \(start) ... \(end)"))
         }
-        var answer = WireFetchResponse()
-        answer.highWatermark = end.rawValue
-        answer.leaderEpoch = epoch.rawValue
+        var response = WireFetchResponse()
+        response.highWatermark = end.rawValue
+        response.leaderEpoch = epoch.rawValue
         var bytes: [UInt8] = []
         for batch in batches where bytes.count < maxBytes {
             guard let header = try? RecordBatchHeader(batch, at: batch.readerIndex),
@@ -412,7 +412,7 @@ extension FakeCluster.Partition {
             else { continue }
             bytes += Array(batch.readableBytesView)
         }
-        answer.recordBatches = .init(bytes)
-        return .success(answer)
+        response.recordBatches = .init(bytes)
+        return .success(response)
     }
 }

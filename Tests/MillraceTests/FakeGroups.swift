@@ -29,7 +29,7 @@ final class FakeGroups: Sendable {
         /// The coordinator; other brokers reject group requests.
         var broker: NodeID = 1
         /// Whether a lost connection is treated as the exit of the member's process.
-        var lossMeansGone = false
+        var treatsDisconnectAsExit = false
         /// How many streams were opened.
         var joins = 0
     }
@@ -88,7 +88,7 @@ final class FakeGroups: Sendable {
     }
 
     /// The next commits fail with these errors, one after another.
-    func refuseCommits(_ codes: [ErrorCode]) {
+    func rejectCommits(_ codes: [ErrorCode]) {
         state.withLock { $0.commitFaults = codes.map { Failure($0, "not now") } }
     }
 
@@ -119,11 +119,11 @@ final class FakeGroups: Sendable {
             guard let port = address(coordinator) else {
                 return call.fail(Failure(.coordinatorNotAvailable, "no coordinator"))
             }
-            var answer = WireFindCoordinatorResponse()
-            answer.broker.id = coordinator.rawValue
-            answer.broker.host = "127.0.0.1"
-            answer.broker.port = Int32(port)
-            call.respond(answer)
+            var response = WireFindCoordinatorResponse()
+            response.broker.id = coordinator.rawValue
+            response.broker.host = "127.0.0.1"
+            response.broker.port = Int32(port)
+            call.respond(response)
         }
         router.register("/millrace.v1.Groups/Join", streaming: true) { call in
             self.serve(call, at: broker) { self.join($0, call) }
@@ -133,9 +133,9 @@ final class FakeGroups: Sendable {
         }
         router.register("/millrace.v1.Groups/Leave") { call in
             self.serve(call, at: broker) { (request: WireLeaveGroupRequest) in
-                self.ask(call) {
+                self.submit(call) {
                     .leave(group: request.group, member: request.memberID, instance: nil, $0)
-                } answered: { _ in
+                } completion: { _ in
                     call.respond(WireLeaveGroupResponse())
                 }
             }
@@ -180,7 +180,7 @@ final class FakeGroups: Sendable {
         call.onCancel = {
             let isGone = self.state.withLock { state in
                 state.streams[stream] = nil
-                return state.lossMeansGone
+                return state.treatsDisconnectAsExit
             }
             self.step(.streamEnded(stream, isGone: isGone), call.eventLoop)
         }
@@ -196,9 +196,9 @@ final class FakeGroups: Sendable {
             let proposal = ProposedAssignment(
                 group: request.group, member: request.memberID, memberEpoch: request.memberEpoch,
                 groupEpoch: request.proposal.groupEpoch, assignments: shares)
-            return ask(call) {
+            return submit(call) {
                 .propose(proposal, $0)
-            } answered: { _ in
+            } completion: { _ in
                 call.respond(WireUpdateMemberResponse())
             }
         }
@@ -209,11 +209,11 @@ final class FakeGroups: Sendable {
             member.topics = request.topics
             member.topicPattern = request.topicPattern
         }
-        ask(call) { [member] in
+        submit(call) { [member] in
             .heartbeat(member, $0)
-        } answered: { answer in
+        } completion: { reply in
             var response = WireUpdateMemberResponse()
-            if case .heartbeat(let answer) = answer { response.memberEpoch = answer.epoch }
+            if case .heartbeat(let reply) = reply { response.memberEpoch = reply.epoch }
             call.respond(response)
         }
     }
@@ -231,19 +231,19 @@ final class FakeGroups: Sendable {
         let commit = OffsetCommitRequest(
             group: request.group, member: request.memberID, epoch: request.memberEpoch,
             entries: entries)
-        ask(call) {
+        submit(call) {
             .commit(commit, $0)
-        } answered: { answer in
-            guard case .committed(let refusals) = answer else { return }
+        } completion: { reply in
+            guard case .committed(let rejections) = reply else { return }
             var response = WireCommitOffsetsResponse()
-            for (offset, refusal) in zip(request.offsets, refusals) {
+            for (offset, rejection) in zip(request.offsets, rejections) {
                 var result = WireOffsetCommitResult()
                 result.topic = offset.topic
                 result.partition = offset.partition
-                result.error = refusal?.code?.name ?? ""
-                result.message = refusal?.message ?? ""
+                result.error = rejection?.code?.name ?? ""
+                result.message = rejection?.message ?? ""
                 response.results.append(result)
-                guard refusal == nil else { continue }
+                guard rejection == nil else { continue }
                 self.state.withLock {
                     $0.commits.append(
                         Commit(
@@ -256,16 +256,16 @@ final class FakeGroups: Sendable {
     }
 
     private func fetch(_ request: WireFetchOffsetsRequest, _ call: ServerCall) {
-        var answer = WireFetchOffsetsResponse()
+        var response = WireFetchOffsetsResponse()
         for committed in state.withLock({ $0.coordinator.offsets(of: request.group) }) {
             var offset = WireCommittedOffset()
             offset.topic = committed.topicName
             offset.partition = committed.partition.partition
             offset.offset = committed.offset.rawValue
             offset.metadata = committed.metadata
-            answer.offsets.append(offset)
+            response.offsets.append(offset)
         }
-        call.respond(answer)
+        call.respond(response)
     }
 
     private func partitions(_ topics: [WireTopicPartitions]) -> [TopicPartition] {
@@ -274,16 +274,16 @@ final class FakeGroups: Sendable {
 
     // MARK: Steps
 
-    private func ask(
+    private func submit(
         _ call: ServerCall, _ input: (PendingRequestID) -> GroupInput,
-        answered: @escaping @Sendable (GroupResponse) -> Void
+        completion: @escaping @Sendable (GroupResponse) -> Void
     ) {
         let name = state.withLock { state in
             state.lastNumber += 1
             let name = PendingRequestID(state.lastNumber)
             state.calls[name] = { result in
                 switch result {
-                case .success(let answer): answered(answer)
+                case .success(let reply): completion(reply)
                 case .failure(let error): call.fail(error)
                 }
             }
@@ -299,7 +299,7 @@ final class FakeGroups: Sendable {
                 input, now: now, wallClock: SystemClock.unixMilliseconds)
             return (output, state.coordinator.nextDeadline)
         }
-        for (stream, event) in output.events { tell(event, to: stream) }
+        for (stream, event) in output.events { send(event, to: stream) }
         for (name, result) in output.responses {
             state.withLock { $0.calls.removeValue(forKey: name) }?(result)
         }
@@ -315,7 +315,7 @@ final class FakeGroups: Sendable {
         }
     }
 
-    private func tell(_ event: MemberEvent, to stream: MemberStream) {
+    private func send(_ event: MemberEvent, to stream: MemberStream) {
         guard let call = state.withLock({ $0.streams[stream] }) else { return }
         var message = WireGroupEvent()
         switch event {

@@ -27,7 +27,7 @@ import Testing
             try await Self.fill(client, keys: keys, count: 50)
             let handled = Handled()
             let consumer = try Consumer(
-                client: client, group: "g", topics: ["t"], configuration: .patient)
+                client: client, group: "g", topics: ["t"], configuration: .longTimeouts)
             let running = Mutex<Set<String>>([])
             let loop = Task {
                 try await consumer.forEach(concurrency: 4, by: .key) { record in
@@ -53,7 +53,7 @@ import Testing
             try await Self.fill(client, keys: ["a", "b"], count: 20)
             let handled = Handled()
             let consumer = try Consumer(
-                client: client, group: "g", topics: ["t"], configuration: .patient)
+                client: client, group: "g", topics: ["t"], configuration: .longTimeouts)
             let error = await #expect(throws: TestFailure.self) {
                 try await consumer.forEach(concurrency: 2, by: .key) { record in
                     if record.offset == 7 { throw TestFailure() }

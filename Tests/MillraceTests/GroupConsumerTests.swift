@@ -16,7 +16,7 @@ import Testing
                 try await ConsumerTests.fill(client, values)
                 sent.formUnion(values)
                 let consumer = try Consumer(
-                    client: client, group: "g", topics: ["t"], configuration: .patient)
+                    client: client, group: "g", topics: ["t"], configuration: .longTimeouts)
                 let read = try await consumer.read(100)
                 #expect(Set(read) == Set(values))
                 await consumer.close()
@@ -57,7 +57,7 @@ import Testing
     @Test func manualCommitsCoverConsumedOrGivenOffsets() async throws {
         try await FakeCluster.with { cluster, client in
             try await ConsumerTests.fill(client, (0..<10).map { "\($0)" })
-            var configuration = ConsumerConfiguration.patient
+            var configuration = ConsumerConfiguration.longTimeouts
             configuration.autoCommitInterval = nil
             let consumer = try Consumer(
                 client: client, group: "g", topics: ["t"], configuration: configuration)
@@ -84,23 +84,23 @@ import Testing
     @Test func anAsyncCommitCallsBackOnceAccepted() async throws {
         try await FakeCluster.with { cluster, client in
             try await ConsumerTests.fill(client, (0..<10).map { "\($0)" })
-            var configuration = ConsumerConfiguration.patient
+            var configuration = ConsumerConfiguration.longTimeouts
             configuration.autoCommitInterval = nil
             let consumer = try Consumer(
                 client: client, group: "g", topics: ["t"], configuration: configuration)
             let records = try await consumer.poll(maxRecords: 4, timeout: .seconds(60))
             try #require(records.count == 4)
             let outcomes = ReadValues()
-            let note: @Sendable (Result<Void, MillraceError>) -> Void = { result in
+            let recordResult: @Sendable (Result<Void, MillraceError>) -> Void = { result in
                 switch result {
                 case .success: outcomes.add(["taken"])
                 case .failure(let error): outcomes.add(["\(error)"])
                 }
             }
-            try consumer.commitAsync([records[1].commitOffset], completion: note)
+            try consumer.commitAsync([records[1].commitOffset], completion: recordResult)
             try await until { outcomes.all.count >= 1 }
             #expect(cluster.groups.offsets(of: "g") == [0: 2])
-            try consumer.commitAsync(completion: note)
+            try consumer.commitAsync(completion: recordResult)
             try await until { outcomes.all.count >= 2 }
             #expect(cluster.groups.offsets(of: "g") == [0: 4])
             await consumer.close()
@@ -111,12 +111,12 @@ import Testing
     @Test func commitsAreRetriedUntilTheCoordinatorAcceptsThem() async throws {
         try await FakeCluster.with { cluster, client in
             try await ConsumerTests.fill(client, ["a", "b"])
-            var configuration = ConsumerConfiguration.patient
+            var configuration = ConsumerConfiguration.longTimeouts
             configuration.autoCommitInterval = nil
             let consumer = try Consumer(
                 client: client, group: "g", topics: ["t"], configuration: configuration)
             #expect(try await consumer.read(2) == ["a", "b"])
-            cluster.groups.refuseCommits([
+            cluster.groups.rejectCommits([
                 .coordinatorLoadInProgress, .staleMemberEpoch, .notCoordinator, .unknownServerError,
             ])
             // The last error is not retriable.
@@ -129,18 +129,18 @@ import Testing
 
     @Test func aRejectedOrLateCommitLosesNoPartitions() async throws {
         try await FakeCluster.with { cluster, client in
-            cluster.groups.state.withLock { $0.lossMeansGone = true }
+            cluster.groups.state.withLock { $0.treatsDisconnectAsExit = true }
             try await ConsumerTests.fill(client, ["a", "b"])
             let changes = PartitionChanges()
             let consumer = try Consumer(
-                client: client, group: "g", topics: ["t"], configuration: .telling(changes))
+                client: client, group: "g", topics: ["t"], configuration: .reporting(changes))
             #expect(try await consumer.read(1) == ["a"])
-            cluster.groups.refuseCommits([.coordinatorNotAvailable, .coordinatorLoadInProgress])
+            cluster.groups.rejectCommits([.coordinatorNotAvailable, .coordinatorLoadInProgress])
             try await consumer.commit()
             #expect(cluster.groups.state.withLock { $0.joins } == 1)
 
             // A new member epoch lets the coordinator distinguish the late request from later ones.
-            cluster.groups.refuseCommits([.requestTimedOut])
+            cluster.groups.rejectCommits([.requestTimedOut])
             #expect(try await consumer.read(1) == ["b"])
             try await consumer.commit()
             #expect(cluster.groups.state.withLock { $0.joins } == 2)
@@ -154,7 +154,7 @@ import Testing
         try await FakeCluster.with { cluster, client in
             try await ConsumerTests.fill(client, (0..<10).map { "\($0)" })
             let consumer = try Consumer(
-                client: client, group: "g", topics: ["t"], configuration: .patient)
+                client: client, group: "g", topics: ["t"], configuration: .longTimeouts)
             for try await _ in consumer { break }
             // The loop did not request more, so its records count as unfinished.
             try await consumer.commit([GroupOffset(topic: "t", partition: 0, offset: 4)])
@@ -167,7 +167,7 @@ import Testing
         try await FakeCluster.with { _, client in
             try await ConsumerTests.fill(client, ["a"])
             let consumer = try Consumer(
-                client: client, group: "g", topics: ["t"], configuration: .patient)
+                client: client, group: "g", topics: ["t"], configuration: .longTimeouts)
             async let records = consumer.poll(maxRecords: 2, timeout: .seconds(60))
             try await until {
                 consumer.position(of: NamedPartition(topic: "t", partition: 0)) == 1
@@ -183,22 +183,22 @@ import Testing
         try await FakeCluster.with { cluster, client in
             try await ConsumerTests.fill(client, ["a"])
             let first = try Consumer(
-                client: client, group: "g", topics: ["t"], configuration: .patient)
+                client: client, group: "g", topics: ["t"], configuration: .longTimeouts)
             #expect(try await first.read(1) == ["a"])
             await first.close()
             for value in ["b", "c", "d"] { try await ConsumerTests.fill(client, [value]) }
             cluster.state.withLock { $0.partitions[0].start = 3 }
 
-            let told = Mutex<[OffsetGap]>([])
-            var configuration = ConsumerConfiguration.patient
-            configuration.onGap = { gap in told.withLock { $0.append(gap) } }
+            let reportedGaps = Mutex<[OffsetGap]>([])
+            var configuration = ConsumerConfiguration.longTimeouts
+            configuration.onGap = { gap in reportedGaps.withLock { $0.append(gap) } }
             let second = try Consumer(
                 client: client, group: "g", topics: ["t"], configuration: configuration)
             var iterator = second.makeAsyncIterator()
             let gap = try await iterator.next()
             #expect(try gap?.values() == [])
             #expect(gap?.gap == OffsetGap(topic: "t", partition: 0, start: 1, end: 3))
-            #expect(told.withLock { $0 } == [gap?.gap])
+            #expect(reportedGaps.withLock { $0 } == [gap?.gap])
             let records = try await iterator.next()
             #expect(try records?.values() == ["d"])
             #expect(records?.gap == nil)
@@ -211,7 +211,7 @@ import Testing
         try await FakeCluster.with { cluster, client in
             try await ConsumerTests.fill(client, ["a"])
             func join(_ reset: OffsetReset) throws -> Consumer {
-                var configuration = ConsumerConfiguration.patient
+                var configuration = ConsumerConfiguration.longTimeouts
                 configuration.autoOffsetReset = reset
                 return try Consumer(
                     client: client, group: "g", topics: ["t"], configuration: configuration)
@@ -240,7 +240,7 @@ import Testing
         try await FakeCluster.with(partitions: 6) { cluster, client in
             let values = (0..<50).map { "\($0)" }
             try await fill(client, partitions: 6, values)
-            var configuration = ConsumerConfiguration.patient
+            var configuration = ConsumerConfiguration.longTimeouts
             configuration.stopsAtEnd = true
             let consumer = try Consumer(
                 client: client, group: "g", topics: ["t"], configuration: configuration)
@@ -256,10 +256,10 @@ import Testing
         }
     }
 
-    @Test func recordsThatWaitForTheCoordinatorComeBeforeTheEnd() async throws {
+    @Test func recordsAwaitingTheCoordinatorAreDeliveredBeforeTheEnd() async throws {
         try await FakeCluster.with { cluster, client in
             try await ConsumerTests.fill(client, ["a"])
-            var configuration = ConsumerConfiguration.patient
+            var configuration = ConsumerConfiguration.longTimeouts
             configuration.stopsAtEnd = true
             let consumer = try Consumer(
                 client: client, group: "g", topics: ["t"], configuration: configuration)
@@ -277,7 +277,7 @@ import Testing
     @Test func aFailedMemberLeavesOnceTheApplicationHasFinished() async throws {
         try await FakeCluster.with { cluster, client in
             try await ConsumerTests.fill(client, ["a"])
-            var configuration = ConsumerConfiguration.patient
+            var configuration = ConsumerConfiguration.longTimeouts
             configuration.autoOffsetReset = .fail
             configuration.onRebalance = { consumer, change in
                 guard case .assigned(let partitions) = change else { return }
@@ -299,7 +299,7 @@ import Testing
 
     @Test func aGroupWithoutOffsetsFailsIfSoConfigured() async throws {
         try await FakeCluster.with { cluster, client in
-            var configuration = ConsumerConfiguration.patient
+            var configuration = ConsumerConfiguration.longTimeouts
             configuration.autoOffsetReset = .fail
             let consumer = try Consumer(
                 client: client, group: "g", topics: ["t"], configuration: configuration)
@@ -314,13 +314,13 @@ import Testing
         try await FakeCluster.with(partitions: 2) { cluster, client in
             try await fill(client, partitions: 2, ["a", "b"])
             let first = try Consumer(
-                client: client, group: "g", topics: ["t"], configuration: .patient)
+                client: client, group: "g", topics: ["t"], configuration: .longTimeouts)
             // The application is processing records of both partitions.
-            let atHand = try await first.poll(maxRecords: 4, timeout: .seconds(60))
-            #expect(atHand.map(\.partition).sorted() == [0, 0, 1, 1])
+            let polled = try await first.poll(maxRecords: 4, timeout: .seconds(60))
+            #expect(polled.map(\.partition).sorted() == [0, 0, 1, 1])
 
             let second = try Consumer(
-                client: client, group: "g", topics: ["t"], configuration: .patient)
+                client: client, group: "g", topics: ["t"], configuration: .longTimeouts)
             try await until { cluster.groups.targets(of: "g").map(\.count) == [1, 1] }
             try await fill(client, partitions: 2, ["c"])
             #expect(cluster.groups.members(of: "g").values.contains([]))
@@ -341,7 +341,7 @@ import Testing
     @Test func aRevokedPartitionCanBeCommittedManuallyFirst() async throws {
         try await FakeCluster.with(partitions: 2) { cluster, client in
             try await fill(client, partitions: 2, ["a", "b"])
-            var configuration = ConsumerConfiguration.patient
+            var configuration = ConsumerConfiguration.longTimeouts
             configuration.autoCommitInterval = nil
             let first = try Consumer(
                 client: client, group: "g", topics: ["t"], configuration: configuration)
@@ -375,12 +375,12 @@ import Testing
         try await FakeCluster.with(brokers: 3) { cluster, client in
             cluster.groups.state.withLock { state in
                 state.broker = 3
-                state.lossMeansGone = true
+                state.treatsDisconnectAsExit = true
             }
             for value in ["a", "b", "c"] { try await ConsumerTests.fill(client, [value]) }
             let changes = PartitionChanges()
             let consumer = try Consumer(
-                client: client, group: "g", topics: ["t"], configuration: .telling(changes))
+                client: client, group: "g", topics: ["t"], configuration: .reporting(changes))
             let read = try await consumer.poll(maxRecords: 2, timeout: .seconds(60))
             try await consumer.commit()
             #expect(try await consumer.poll(maxRecords: 1, timeout: .seconds(60)).count == 1)
@@ -407,10 +407,10 @@ import Testing
 
     @Test func exceedingMaxPollIntervalLeavesTheGroupUntilTheNextPoll() async throws {
         try await FakeCluster.with { cluster, client in
-            cluster.groups.state.withLock { $0.lossMeansGone = true }
+            cluster.groups.state.withLock { $0.treatsDisconnectAsExit = true }
             try await ConsumerTests.fill(client, ["a"])
             let changes = PartitionChanges()
-            var configuration = ConsumerConfiguration.telling(changes)
+            var configuration = ConsumerConfiguration.reporting(changes)
             configuration.autoCommitInterval = nil
             configuration.maxPollInterval = .milliseconds(200)
             let consumer = try Consumer(
@@ -429,11 +429,12 @@ import Testing
         }
     }
 
-    @Test func membersThatComeAndGoReadEveryRecordOnce() async throws {
+    @Test func joiningAndLeavingMembersReadEveryRecordOnce() async throws {
         try await FakeCluster.with(partitions: 8) { cluster, client in
             let read = ReadValues()
             let members = try (0..<4).map { _ in
-                try Consumer(client: client, group: "g", topics: ["t"], configuration: .patient)
+                try Consumer(
+                    client: client, group: "g", topics: ["t"], configuration: .longTimeouts)
             }
             let loops = members.map { member in
                 Task {
@@ -463,7 +464,8 @@ import Testing
             for round in 0..<10 {
                 let members = try (0..<3).map { _ in
                     try Consumer(
-                        client: client, group: "g\(round)", topics: ["t"], configuration: .patient)
+                        client: client, group: "g\(round)", topics: ["t"],
+                        configuration: .longTimeouts)
                 }
                 try await until {
                     let assigned = cluster.groups.members(of: "g\(round)").values
@@ -478,7 +480,7 @@ import Testing
         try await FakeCluster.with { cluster, client in
             try await ConsumerTests.fill(client, ["a", "b", "c"])
             let changes = PartitionChanges()
-            var configuration = ConsumerConfiguration.patient
+            var configuration = ConsumerConfiguration.longTimeouts
             configuration.autoCommitInterval = nil
             configuration.onRebalance = { consumer, change in
                 changes.add(change)
@@ -509,7 +511,7 @@ import Testing
             let leftBehind = WeakReferences()
             do {
                 let consumer = try Consumer(
-                    client: client, group: "g", topics: ["t"], configuration: .patient)
+                    client: client, group: "g", topics: ["t"], configuration: .longTimeouts)
                 leftBehind.add(consumer)
                 leftBehind.add(consumer.buffer)
                 if let membership = consumer.membership { leftBehind.add(membership) }
@@ -522,7 +524,7 @@ import Testing
 
     @Test func aCustomAssignorAssignsThePartitions() async throws {
         try await FakeCluster.with(partitions: 4) { cluster, client in
-            var configuration = ConsumerConfiguration.patient
+            var configuration = ConsumerConfiguration.longTimeouts
             configuration.assignor = .custom("all-to-one") { members, partitions in
                 members.map(\.id).max().map { [$0: partitions] } ?? [:]
             }
@@ -543,7 +545,7 @@ import Testing
         try await FakeCluster.with { cluster, client in
             try await ConsumerTests.fill(client, ["a"])
             let consumer = try Consumer(
-                client: client, group: "g", topicPattern: "[s-u]", configuration: .patient)
+                client: client, group: "g", topicPattern: "[s-u]", configuration: .longTimeouts)
             #expect(try await consumer.read(1) == ["a"])
             try consumer.subscribe(to: ["another"])
             try await until { consumer.assignment.isEmpty }
@@ -555,7 +557,7 @@ import Testing
     @Test func aPausedPartitionWaitsAndIsNotFetched() async throws {
         try await FakeCluster.with(partitions: 2) { cluster, client in
             let paused = NamedPartition(topic: "t", partition: 0)
-            var configuration = ConsumerConfiguration.patient
+            var configuration = ConsumerConfiguration.longTimeouts
             // Nothing has been fetched yet when the member receives its assignment.
             configuration.onRebalance = { consumer, change in
                 if case .assigned = change { consumer.pause([paused]) }
@@ -581,7 +583,7 @@ import Testing
         try await FakeCluster.with { cluster, client in
             let changes = PartitionChanges()
             let consumer = try Consumer(
-                client: client, group: "g", topics: ["t"], configuration: .telling(changes))
+                client: client, group: "g", topics: ["t"], configuration: .reporting(changes))
             for round in 0..<6 {
                 try await ConsumerTests.fill(client, ["\(round)"])
                 #expect(try await consumer.read(1) == ["\(round)"])
@@ -599,13 +601,13 @@ import Testing
             cluster.groups.state.withLock { $0.broker = 3 }
             let changes = PartitionChanges()
             let consumer = try Consumer(
-                client: client, group: "g", topics: ["t"], configuration: .telling(changes))
+                client: client, group: "g", topics: ["t"], configuration: .reporting(changes))
             let partition = NamedPartition(topic: "t", partition: 0)
             for (round, isGone) in [false, true].enumerated() {
                 try await ConsumerTests.fill(client, ["\(round)"])
                 #expect(try await consumer.read(1) == ["\(round)"])
                 try await consumer.commit()
-                cluster.groups.state.withLock { $0.lossMeansGone = isGone }
+                cluster.groups.state.withLock { $0.treatsDisconnectAsExit = isGone }
                 await cluster.kill(3)
                 try await cluster.start(3)
             }
@@ -655,7 +657,7 @@ extension Consumer {
 
 extension ConsumerConfiguration {
     /// A configuration with long timeouts, for machines that stall for many seconds.
-    static var patient: ConsumerConfiguration {
+    static var longTimeouts: ConsumerConfiguration {
         var configuration = ConsumerConfiguration()
         configuration.sessionTimeout = .seconds(60)
         return configuration
@@ -663,13 +665,13 @@ extension ConsumerConfiguration {
 
     /// A configuration that fetches one batch per request.
     static func oneBatchAtATime() -> ConsumerConfiguration {
-        var configuration = ConsumerConfiguration.patient
+        var configuration = ConsumerConfiguration.longTimeouts
         configuration.fetchBytes = 1
         return configuration
     }
 
-    static func telling(_ changes: PartitionChanges) -> ConsumerConfiguration {
-        var configuration = ConsumerConfiguration.patient
+    static func reporting(_ changes: PartitionChanges) -> ConsumerConfiguration {
+        var configuration = ConsumerConfiguration.longTimeouts
         configuration.onRebalance = { _, change in changes.add(change) }
         return configuration
     }

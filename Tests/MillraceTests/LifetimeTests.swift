@@ -56,7 +56,7 @@ import Testing
         }
     }
 
-    @Test func anIteratorKeepsItsConsumerAndEverythingKeepsItsClient() async throws {
+    @Test func anIteratorRetainsItsConsumerAndEverythingRetainsItsClient() async throws {
         try await FakeCluster.with { cluster, client in
             let leftBehind = WeakReferences()
             do {
@@ -109,7 +109,7 @@ import Testing
         }
     }
 
-    @Test func aCancelledSendReturnsAtOnceAndSaysThatTheRecordMayBeWritten() async throws {
+    @Test func aCancelledSendReturnsImmediatelyWithAnUnknownOutcome() async throws {
         try await FakeCluster.with { cluster, client in
             cluster.state.withLock { $0.produceFaults = [.silence] }
             let producer = try Producer(client: client)

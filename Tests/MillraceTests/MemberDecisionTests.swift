@@ -59,7 +59,7 @@ struct MemberDecisionTests {
         return partitions
     }
 
-    @Test func partitionsThatStayAreNotTouched() {
+    @Test func retainedPartitionsAreUnaffected() {
         var partitions = Self.reading()
         let change = partitions.assign(Self.assigned(1, 2), until: Self.start)
         #expect(change.leaving == [Self.name(0)])
@@ -119,7 +119,7 @@ struct MemberDecisionTests {
 
     // MARK: Commits
 
-    private final class Answers: Sendable {
+    private final class CommitResults: Sendable {
         private let results = Mutex<[String]>([])
 
         var all: [String] { results.withLock { $0 } }
@@ -138,41 +138,41 @@ struct MemberDecisionTests {
 
     @Test func commitsAreMergedWhileOneIsInFlight() {
         var commits = OffsetCommitQueue()
-        let answers = Answers()
-        _ = commits.add([Self.offset(0, 1)], done: answers.named("a"))
+        let results = CommitResults()
+        _ = commits.add([Self.offset(0, 1)], done: results.named("a"))
         #expect(commits.next() == [Self.offset(0, 1)])
-        _ = commits.add([Self.offset(0, 2), Self.offset(1, 5)], done: answers.named("b"))
-        _ = commits.add([Self.offset(0, 3)], done: answers.named("c"))
+        _ = commits.add([Self.offset(0, 2), Self.offset(1, 5)], done: results.named("b"))
+        _ = commits.add([Self.offset(0, 3)], done: results.named("c"))
         #expect(commits.next() == nil)
         for outcome in commits.succeeded() { outcome.complete() }
         #expect(commits.next() == [Self.offset(0, 3), Self.offset(1, 5)])
         let error = MillraceError.invalidArgument("no")
         for outcome in commits.succeeded([Self.name(1): error]) { outcome.complete() }
-        #expect(answers.all == ["a true", "b false", "c true"])
+        #expect(results.all == ["a true", "b false", "c true"])
         #expect(commits.changed(in: [Self.offset(0, 3), Self.offset(1, 5)]) == [Self.offset(1, 5)])
     }
 
-    @Test func anOffsetThatIsSentAgainNeverReplacesANewerOne() {
+    @Test func aRetriedCommitNeverOverwritesANewerOffset() {
         var commits = OffsetCommitQueue()
-        let answers = Answers()
-        _ = commits.add([Self.offset(0, 1), Self.offset(1, 1)], done: answers.named("old"))
+        let results = CommitResults()
+        _ = commits.add([Self.offset(0, 1), Self.offset(1, 1)], done: results.named("old"))
         _ = commits.next()
-        _ = commits.add([Self.offset(0, 2)], done: answers.named("new"))
+        _ = commits.add([Self.offset(0, 2)], done: results.named("new"))
         commits.requeue()
         #expect(commits.next() == [Self.offset(0, 2), Self.offset(1, 1)])
         for outcome in commits.succeeded() { outcome.complete() }
-        #expect(answers.all == ["old true", "new true"])
+        #expect(results.all == ["old true", "new true"])
     }
 
     @Test func waitingForCommitsWithoutOffsetsEndsWithTheLastOne() {
         var commits = OffsetCommitQueue()
-        let answers = Answers()
-        commits.add([], done: answers.named("idle"))?.complete()
-        _ = commits.add([Self.offset(0, 1)], done: answers.named("commit"))
+        let results = CommitResults()
+        commits.add([], done: results.named("idle"))?.complete()
+        _ = commits.add([Self.offset(0, 1)], done: results.named("commit"))
         _ = commits.next()
-        #expect(commits.add([], done: answers.named("wait")).map { _ in true } == nil)
-        #expect(answers.all == ["idle true"])
+        #expect(commits.add([], done: results.named("wait")).map { _ in true } == nil)
+        #expect(results.all == ["idle true"])
         for outcome in commits.succeeded() { outcome.complete() }
-        #expect(answers.all == ["idle true", "commit true", "wait true"])
+        #expect(results.all == ["idle true", "commit true", "wait true"])
     }
 }

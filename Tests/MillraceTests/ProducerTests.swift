@@ -95,7 +95,7 @@ import Testing
         }
     }
 
-    @Test func orderSurvivesALeaderThatMovesAndOneThatDies() async throws {
+    @Test func orderSurvivesLeaderChangesAndCrashes() async throws {
         try await FakeCluster.with(brokers: 3) { cluster, client in
             let producer = try Producer(client: client, configuration: .small())
             let values = (0..<900).map { "value \($0)" }
@@ -265,7 +265,7 @@ import Testing
         }
     }
 
-    @Test func metricsCountWhatWasSentAndHowLongItTook() async throws {
+    @Test func metricsReportVolumeAndLatency() async throws {
         try await FakeCluster.with { cluster, client in
             cluster.state.withLock {
                 $0.largestBatch = 2000
@@ -327,7 +327,7 @@ import Testing
         }
     }
 
-    @Test func aRecordThatCanNotBeDeliveredFailsInTime() async throws {
+    @Test func anUndeliverableRecordTimesOut() async throws {
         try await FakeCluster.with { cluster, client in
             cluster.moveLeader(to: nil)
             var configuration = ProducerConfiguration()

@@ -45,11 +45,11 @@ import Testing
         let lane = try #require(accumulator.take()).queueID
         for value in ["a", "b", "c", "d", "e"] { accumulator.add("t", value: value) }
         #expect(accumulator.take() == nil)
-        #expect(accumulator.setRoom(.fullBatches(1), of: lane))
+        #expect(accumulator.setCapacity(.fullBatches(1), of: lane))
         #expect(try accumulator.take()?.batches.map { try $0.values() } == [["a", "b"]])
-        #expect(accumulator.setRoom(.fullBatches(4), of: lane))
+        #expect(accumulator.setCapacity(.fullBatches(4), of: lane))
         #expect(try accumulator.take()?.batches.map { try $0.values() } == [["c", "d"]])
-        #expect(!accumulator.setRoom(.fullBatches(4), of: lane))
+        #expect(!accumulator.setCapacity(.fullBatches(4), of: lane))
         #expect(accumulator.add("t", value: "f") == .accepted(wake: false))
         #expect(accumulator.add("t", value: "g") == .accepted(wake: true))
         #expect(try accumulator.take()?.batches.map { try $0.values() } == [["e", "f"]])
@@ -62,7 +62,7 @@ import Testing
         let lane = try #require(accumulator.take()).queueID
         accumulator.add("t", value: "a")
         #expect(accumulator.finish(lane))
-        #expect(!accumulator.setRoom(.blocked, of: lane))
+        #expect(!accumulator.setCapacity(.blocked, of: lane))
         #expect(accumulator.take() == nil)
         #expect(accumulator.finish(lane))
         #expect(accumulator.take() != nil)
@@ -82,7 +82,7 @@ import Testing
         #expect(try second.batches.flatMap { try $0.values() } == ["e", "f"])
     }
 
-    @Test func aBatchLingersUntilItsTimeIsUp() throws {
+    @Test func aBatchWaitsForTheLingerTime() throws {
         let accumulator = TestAccumulator(linger: .milliseconds(5))
         accumulator.setPartitionCount(1, of: "t")
         #expect(accumulator.add("t", value: "a") == .accepted(wake: true))
@@ -108,7 +108,7 @@ import Testing
         #expect(accumulator.isFlushed(flush))
     }
 
-    @Test func aFlushDoesNotWaitForWhatCameAfterIt() {
+    @Test func aFlushDoesNotWaitForLaterRecords() {
         let accumulator = TestAccumulator()
         accumulator.setPartitionCount(1, of: "t")
         let flush = accumulator.beginFlush()
@@ -131,16 +131,16 @@ import Testing
         let accumulator = TestAccumulator(bufferBytes: 200)
         accumulator.setPartitionCount(1, of: "t")
         accumulator.add("t", value: "a")
-        #expect(accumulator.takeRoom())
+        #expect(accumulator.takeFreeSpace())
         let large = String(repeating: "x", count: 160)
         #expect(accumulator.add("t", value: large) == .bufferFull)
-        #expect(!accumulator.takeRoom())
+        #expect(!accumulator.takeFreeSpace())
         accumulator.release(try #require(accumulator.take()))
-        #expect(accumulator.takeRoom())
+        #expect(accumulator.takeFreeSpace())
         #expect(accumulator.add("t", value: large) != .bufferFull)
     }
 
-    @Test func aRecordLargerThanTheBufferGoesThroughAlone() {
+    @Test func aRecordLargerThanTheBufferIsSentAlone() {
         let accumulator = TestAccumulator(bufferBytes: 60)
         accumulator.setPartitionCount(1, of: "t")
         let large = String(repeating: "x", count: 100)
@@ -177,7 +177,7 @@ import Testing
         accumulator.add("t", value: "a")
         let slow = try #require(accumulator.take()).queueID
         accumulator.add("t", partition: slow.partition, value: "stuck")
-        accumulator.setRoom(.blocked, of: slow, isSlow: true)
+        accumulator.setCapacity(.blocked, of: slow, isSlow: true)
         for _ in 0..<3 {
             accumulator.add("t", value: "a")
             let taken = try #require(accumulator.take())
@@ -199,7 +199,7 @@ import Testing
         #expect(partitions.sorted() == [0, 1, 2])
     }
 
-    @Test func partitionsThatDoNotExistAreRefused() {
+    @Test func unknownPartitionsAreRejected() {
         let accumulator = TestAccumulator()
         #expect(accumulator.add("t", value: "a") == .unknownTopic)
         accumulator.setPartitionCount(2, of: "t")
@@ -230,7 +230,7 @@ final class TestAccumulator {
 
     var usedBytes: Int { accumulator.usedBytes }
 
-    func takeRoom() -> Bool { accumulator.takeFreeSpace() }
+    func takeFreeSpace() -> Bool { accumulator.takeFreeSpace() }
 
     func setPartitionCount(_ count: Int, of topic: String) {
         accumulator.setPartitionCount(count, of: topic)
@@ -264,14 +264,14 @@ final class TestAccumulator {
 
     /// Marks the partition as having no batches in flight.
     @discardableResult
-    func finish(_ lane: RecordAccumulator.QueueID) -> Bool { setRoom(.anyBatch, of: lane) }
+    func finish(_ lane: RecordAccumulator.QueueID) -> Bool { setCapacity(.anyBatch, of: lane) }
 
     @discardableResult
-    func setRoom(
-        _ room: RecordAccumulator.SendCapacity, of lane: RecordAccumulator.QueueID,
+    func setCapacity(
+        _ capacity: RecordAccumulator.SendCapacity, of lane: RecordAccumulator.QueueID,
         isSlow: Bool = false
     ) -> Bool {
-        accumulator.setCapacity(room, of: lane, isSlow: isSlow, now: .testStart)
+        accumulator.setCapacity(capacity, of: lane, isSlow: isSlow, now: .testStart)
     }
 
     func release(_ taken: (queueID: RecordAccumulator.QueueID, batches: [RecordAccumulator.Batch]))

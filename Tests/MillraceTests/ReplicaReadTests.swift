@@ -61,7 +61,7 @@ import Testing
     }
 
     @Test("L24: a consumer leaves a lagging replica without skipping or repeating records")
-    func aReplicaThatFallsBehindIsLeft() async throws {
+    func aLaggingReplicaIsAbandoned() async throws {
         try await withReader { cluster, client, consumer in
             #expect(try await values(consumer, 10) == (0..<10).map { "\($0)" })
             cluster.state.withLock { $0.behind[2] = 10 }
@@ -77,7 +77,7 @@ import Testing
         }
     }
 
-    @Test func aReplicaThatDiesIsLeft() async throws {
+    @Test func aDeadReplicaIsAbandoned() async throws {
         try await withReader { cluster, client, consumer in
             #expect(try await values(consumer, 10).count == 10)
             try await until { lastReader(cluster) == 2 }
@@ -87,7 +87,7 @@ import Testing
         }
     }
 
-    @Test func anUnresponsiveReplicaIsLeft() async throws {
+    @Test func anUnresponsiveReplicaIsAbandoned() async throws {
         try await withReader({ $0.maxWait = .milliseconds(100) }) { cluster, client, consumer in
             #expect(try await values(consumer, 10).count == 10)
             cluster.state.withLock { $0.silent = [2] }
@@ -96,7 +96,7 @@ import Testing
         }
     }
 
-    @Test func aReplicaThatLeavesTheInSyncReplicasIsLeft() async throws {
+    @Test func aReplicaThatLeavesTheISRIsAbandoned() async throws {
         try await withReader { cluster, client, consumer in
             #expect(try await values(consumer, 10).count == 10)
             try await until { lastReader(cluster) == 2 }
@@ -186,19 +186,19 @@ import Testing
         #expect(step(&route, after: .zero) == .leader(sendsRack: true))
         route.setPreferredReplica(2, now: Self.start)
         var now = TimeAmount.zero
-        var rests: [Int64] = []
+        var backoffs: [Int64] = []
         for _ in 0..<7 {
             #expect(step(&route, after: now) == .replica(2))
-            let refusal = now
+            let rejectedAt = now
             route.recordFailure(of: 2, now: Self.start + now)
             while step(&route, after: now) != .replica(2) { now = now + .milliseconds(100) }
-            rests.append((now - refusal).nanoseconds / 1_000_000_000)
+            backoffs.append((now - rejectedAt).nanoseconds / 1_000_000_000)
         }
-        #expect(rests == rests.sorted())
-        #expect(rests[0] <= 2 && rests[6] >= 48)
+        #expect(backoffs == backoffs.sorted())
+        #expect(backoffs[0] <= 2 && backoffs[6] >= 48)
     }
 
-    @Test func aChangeOfTheReplicasIsAReasonToAskTheLeaderAgain() {
+    @Test func aReplicaChangeTriggersReselectionAtTheLeader() {
         var route = route(.preferred)
         #expect(step(&route, after: .zero) == .leader(sendsRack: true))
         route.setPreferredReplica(2, now: Self.start)
@@ -298,9 +298,9 @@ import Testing
         var moves = 0
         var last = ReadReplicaRouter.Target.leader(sendsRack: false)
         for second in 5..<235 {
-            let isThere = last == .replica(2)
+            let isOnReplica = last == .replica(2)
             let next = step(
-                &route, after: .seconds(Int64(second)), latencies: isThere ? slow : usual)
+                &route, after: .seconds(Int64(second)), latencies: isOnReplica ? slow : usual)
             if next != last { moves += 1 }
             last = next
         }

@@ -24,7 +24,7 @@ import Testing
         #expect(FailureKind(Failure(status: .internalError, "")) == .permanent)
     }
 
-    @Test func onlyAnUnprocessedOrRefusedWriteCertainlyDidNotHappen() {
+    @Test func onlyAnUnprocessedOrRejectedWriteIsADefiniteFailure() {
         #expect(Failure(status: .unavailable, "").leavesOutcomeUnknown)
         #expect(Failure(.notEnoughReplicasAfterAppend, "").leavesOutcomeUnknown)
         #expect(Failure(.requestTimedOut, "").leavesOutcomeUnknown)

@@ -13,9 +13,9 @@ import Testing
     @Test func everyBatchIsWrittenOnceAndInOrderDespiteFaults() throws {
         for seed in Seeds.chosen(usually: 100) {
             var world = try ProducerWorld(seed: seed)
-            let complaint = world.run()
-            #expect(complaint == nil, "seed \(seed)")
-            if complaint != nil { break }
+            let violation = world.run()
+            #expect(violation == nil, "seed \(seed)")
+            if violation != nil { break }
         }
     }
 }
@@ -36,7 +36,7 @@ private struct ProducerWorld {
     struct Reply {
         var connection: Int
         var request: Int
-        var answer: SendWindow<Int>.Response
+        var response: InFlightBatches<Int>.Response
         var position = 0
     }
 
@@ -55,7 +55,7 @@ private struct ProducerWorld {
     private var log: [(batch: Int, header: RecordBatchHeader)] = []
     private var committed = 0
     private var producers = ProducerStates()
-    private var complaint: String?
+    private var violation: String?
 
     // The network.
     private var connection = 0
@@ -64,7 +64,7 @@ private struct ProducerWorld {
     private var replies: [Reply] = []
 
     // The producer.
-    private var window = SendWindow<Int>()
+    private var window = InFlightBatches<Int>()
     private var calls: Set<Int> = []
     private var mustPause = false
     private var pausedUntil = 0
@@ -88,7 +88,7 @@ private struct ProducerWorld {
 
     /// Runs until every batch has completed; returns the violation, if any.
     mutating func run() -> String? {
-        while outcomes.count < Self.batchCount, complaint == nil {
+        while outcomes.count < Self.batchCount, violation == nil {
             now += 1
             guard now < 1_000_000 else { return "batches are left, and nothing happens" }
             if nextBatch < Self.batchCount { fail() }
@@ -97,10 +97,10 @@ private struct ProducerWorld {
             deliverReplies()
             send()
         }
-        return complaint ?? judge()
+        return violation ?? validate()
     }
 
-    private func judge() -> String? {
+    private func validate() -> String? {
         let batches = log.map(\.batch)
         guard batches == Array(Set(batches)).sorted() else {
             return "not once each and in order: \(batches)"
@@ -170,11 +170,11 @@ private struct ProducerWorld {
         requests.removeAll { $0.arrivesAt <= now }
         for request in due where request.leader == leader {
             var reply = Reply(
-                connection: request.connection, request: request.number, answer: .outOfSequence)
+                connection: request.connection, request: request.number, response: .outOfSequence)
             if request.batches.contains(where: Self.isTooLarge) {
-                reply.answer = .failed(.tooLarge, mayBeBatchSpecific: true)
+                reply.response = .failed(.tooLarge, mayBeBatchSpecific: true)
             } else if happens(onceIn: 40) {
-                reply.answer = .retriable(isOutcomeUnknown: false)
+                reply.response = .retriable(isOutcomeUnknown: false)
             } else {
                 append(request, &reply)
             }
@@ -186,11 +186,11 @@ private struct ProducerWorld {
         do throws(ProducerError) {
             let start = log.last?.header.nextOffset ?? 0
             let admission = try producers.admit(request.headers, logEnd: start)
-            reply.answer = .appended((admission.firstOffset ?? start).rawValue)
+            reply.response = .appended((admission.firstOffset ?? start).rawValue)
             for (index, batch) in request.batches.enumerated() {
                 var header = request.headers[index]
                 if index < admission.duplicates {
-                    noteRepeated(batch, header, &reply)
+                    recordDuplicate(batch, header, &reply)
                 } else {
                     header.baseOffset = log.last?.header.nextOffset ?? 0
                     producers.apply(header)
@@ -199,23 +199,23 @@ private struct ProducerWorld {
                 }
             }
         } catch {
-            reply.answer = .outOfSequence
+            reply.response = .outOfSequence
         }
     }
 
     /// Records that the leader treated the batch as a duplicate.
-    private mutating func noteRepeated(
+    private mutating func recordDuplicate(
         _ batch: Int, _ header: RecordBatchHeader, _ reply: inout Reply
     ) {
-        let place = log.lastIndex {
+        let position = log.lastIndex {
             $0.header.producerEpoch == header.producerEpoch
                 && $0.header.baseSequence == header.baseSequence
         }
-        guard let place, log[place].batch == batch else {
-            complaint = "\(batch) was taken for another one"
+        guard let position, log[position].batch == batch else {
+            violation = "\(batch) was taken for another one"
             return
         }
-        reply.position = max(reply.position, place + 1)
+        reply.position = max(reply.position, position + 1)
     }
 
     // MARK: The producer
@@ -225,7 +225,7 @@ private struct ProducerWorld {
         replies.removeAll { $0.position <= committed }
         for reply in due.shuffled(using: &random) where reply.connection == connection {
             guard calls.remove(reply.request) != nil else { continue }
-            if window.handleResponse(reply.request, reply.answer, now: time) { mustPause = true }
+            if window.handleResponse(reply.request, reply.response, now: time) { mustPause = true }
         }
     }
 
@@ -240,10 +240,10 @@ private struct ProducerWorld {
         }
         addBatches()
         guard now >= pausedUntil else { return }
-        while let (number, places) = window.next() {
+        while let (number, positions) = window.next() {
             calls.insert(number)
             lastArrival = max(lastArrival, now + Int.random(in: 1...3, using: &random))
-            let entries = window.entries[places]
+            let entries = window.entries[positions]
             let headers = entries.map { entry in
                 var header = template
                 header.recordCount = Int32(entry.recordCount)
@@ -270,7 +270,7 @@ private struct ProducerWorld {
         let last = min(nextBatch + count, Self.batchCount)
         while nextBatch < last {
             let recordCount = Int.random(in: 1...4, using: &random)
-            let entry = SendWindow.Entry(
+            let entry = InFlightBatches.Entry(
                 nextBatch, recordCount: recordCount, byteCount: 100, createdAt: time)
             window.append([entry], isIdempotent: true)
             nextBatch += 1

@@ -11,7 +11,7 @@ import Testing
     @Test func readingToTheEndUsesTheNewestLeadersEndOffset() async throws {
         try await FakeCluster.with(brokers: 3) { cluster, client in
             try await ConsumerTests.fill(client, (0..<100).map { "\($0)" })
-            cluster.cutOff(1)
+            cluster.isolate(1)
             cluster.moveLeader(to: 2)
             try await ConsumerTests.fill(client, (100..<200).map { "\($0)" })
             for _ in 0..<20 {
@@ -30,7 +30,7 @@ import Testing
     @Test func theEndOffsetWaitsForAPendingElection() async throws {
         try await FakeCluster.with(brokers: 3) { cluster, client in
             try await ConsumerTests.fill(client, ["a"])
-            cluster.cutOff(1)
+            cluster.isolate(1)
             async let read = Self.readToEnd(client)
             try await Task.sleep(for: .milliseconds(300))
             cluster.state.withLock { state in
@@ -49,7 +49,7 @@ import Testing
         }
     }
 
-    @Test func withoutAnyControllerTheEndCountsIfEveryBrokerAgrees() async throws {
+    @Test func withoutAControllerTheEndOffsetIsValidIfAllBrokersAgree() async throws {
         try await FakeCluster.with(brokers: 3) { cluster, client in
             try await ConsumerTests.fill(client, ["a", "b"])
             cluster.state.withLock { $0.hasController = false }
@@ -62,7 +62,7 @@ import Testing
     @Test func anEndOffsetThatMayBeStaleFailsAfterATimeout() async throws {
         try await FakeCluster.with(brokers: 3) { cluster, client in
             try await ConsumerTests.fill(client, ["a", "b"])
-            cluster.cutOff(1)
+            cluster.isolate(1)
             await cluster.kill(2)
             await cluster.kill(3)
             let error = await #expect(throws: MillraceError.self) {
@@ -80,7 +80,7 @@ import Testing
                 client: client, partitions: [ConsumerAssignment(topic: "t", partition: 0)])
             var iterator = consumer.makeAsyncIterator()
             #expect(try await iterator.next()?.values() == ["a"])
-            cluster.cutOff(1)
+            cluster.isolate(1)
             cluster.moveLeader(to: 2)
             let other = MillraceClient(configuration: client.core.configuration)
             try await ConsumerTests.fill(other, ["b"])
@@ -96,10 +96,10 @@ import Testing
             try await ConsumerTests.fill(client, ["a"])
             await cluster.kill(1)
             let start = ContinuousClock.now
-            let asked = cluster.state.withLock { $0.metadataRequests }
+            let requested = cluster.state.withLock { $0.metadataRequests }
             async let filled: Void = ConsumerTests.fill(client, ["b"])
             try await Task.sleep(for: .seconds(2))
-            let count = cluster.state.withLock { $0.metadataRequests } - asked
+            let count = cluster.state.withLock { $0.metadataRequests } - requested
             // Seventeen in a burst, then five per second.
             #expect(count < Self.mostAttempts(since: start))
             cluster.moveLeader(to: 2)
@@ -111,17 +111,17 @@ import Testing
     @Test func oneLookupServesAllPartitions() async throws {
         try await FakeCluster.with(brokers: 3) { cluster, client in
             try await ConsumerTests.fill(client, ["a"])
-            let asked = cluster.state.withLock { $0.metadataRequests }
+            let requested = cluster.state.withLock { $0.metadataRequests }
             let core = client.core
             await core.run {
                 let leader = core.metadata.leader(of: 0, in: "t")?.address
                 for _ in 0..<200 { core.discoverNewLeaders(of: leader) }
             }
-            while cluster.state.withLock({ $0.metadataRequests }) < asked + 2 {
+            while cluster.state.withLock({ $0.metadataRequests }) < requested + 2 {
                 try await Task.sleep(for: .milliseconds(10))
             }
             try await Task.sleep(for: .milliseconds(500))
-            let count = cluster.state.withLock { $0.metadataRequests } - asked
+            let count = cluster.state.withLock { $0.metadataRequests } - requested
             // Seventeen, unless there was not enough time for all.
             #expect(count < 40)
         }
@@ -176,24 +176,24 @@ import Testing
     private static let brokers = (1...5).map { BrokerAddress(host: "b", port: $0) }
 
     @Test func aRefreshQueriesMoreBrokersUntilOneResponseIsConfirmed() {
-        var round = MetadataRound()
+        var round = MetadataRefresh()
         let brokers = Self.brokers
-        var asked = [round.next(of: brokers)]
+        var requested = [round.next(of: brokers)]
         #expect(!round.isComplete)
-        asked.append(round.next(of: brokers))
+        requested.append(round.next(of: brokers))
         round.recordResponse(brokers[0], isConfirmed: false)
-        asked.append(round.next(of: brokers))
+        requested.append(round.next(of: brokers))
         round.recordFailure()
-        asked.append(round.next(of: brokers))
+        requested.append(round.next(of: brokers))
         round.recordResponse(brokers[2], isConfirmed: true)
-        asked.append(round.next(of: brokers))
-        #expect(asked == [[brokers[0]], [], [brokers[1]], [brokers[2], brokers[3]], []])
+        requested.append(round.next(of: brokers))
+        #expect(requested == [[brokers[0]], [], [brokers[1]], [brokers[2], brokers[3]], []])
         #expect(round.isComplete)
         #expect(round.endOffsetDecision(among: brokers) == .undecided(unreachable: []))
     }
 
     @Test func withoutAControllerAllBrokersMustAgree() {
-        var round = MetadataRound()
+        var round = MetadataRefresh()
         let brokers = Array(Self.brokers[..<2])
         #expect(round.endOffsetDecision(among: []) == .undecided(unreachable: []))
         _ = round.next(of: brokers)
@@ -205,32 +205,32 @@ import Testing
     }
 
     @Test func idleConsumersRefreshEveryMinuteAndIsolatedOnesEveryFewSeconds() {
-        for (doubt, expected) in [(LeaderSuspicion.idle, 60...76), (.unreachable, 880...1150)] {
+        for (suspicion, expected) in [(LeaderSuspicion.idle, 60...76), (.unreachable, 880...1150)] {
             var watch = StaleLeaderDetector()
             let count = (0..<7200).count { step in
                 let now = NIODeadline.uptimeNanoseconds(0) + .milliseconds(500 * Int64(step))
-                return watch.shouldRefresh(because: doubt, now: now)
+                return watch.shouldRefresh(because: suspicion, now: now)
             }
             #expect(expected.contains(count))
         }
         var watch = StaleLeaderDetector()
-        let asksWithoutDoubt = watch.shouldRefresh(because: nil, now: .now())
-        #expect(!asksWithoutDoubt)
+        let refreshesWithoutSuspicion = watch.shouldRefresh(because: nil, now: .now())
+        #expect(!refreshesWithoutSuspicion)
     }
 
     @Test func livenessProbesBackOffWhileIdle() {
         #expect(KeepAlivePolicy.interval(afterIdle: .milliseconds(100)) == nil)
-        var asked: [TimeAmount] = []
+        var requested: [TimeAmount] = []
         // Check every half second for an hour.
         for step in 0..<7200 {
             let quiet = TimeAmount.milliseconds(500 * Int64(step))
             guard let interval = KeepAlivePolicy.interval(afterIdle: quiet) else { continue }
-            if asked.last.map({ $0 + interval <= quiet }) ?? true { asked.append(quiet) }
+            if requested.last.map({ $0 + interval <= quiet }) ?? true { requested.append(quiet) }
         }
-        #expect(asked.first == .milliseconds(500))
-        #expect(asked.count { $0 <= .seconds(20) } > 10)
-        #expect(asked.count < 3600 / 8 + 20)
-        let pauses = zip(asked, asked.dropFirst()).map { $1 - $0 }
+        #expect(requested.first == .milliseconds(500))
+        #expect(requested.count { $0 <= .seconds(20) } > 10)
+        #expect(requested.count < 3600 / 8 + 20)
+        let pauses = zip(requested, requested.dropFirst()).map { $1 - $0 }
         #expect(pauses == pauses.sorted() && pauses.last == .seconds(8))
     }
 

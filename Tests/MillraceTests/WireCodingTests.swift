@@ -27,10 +27,10 @@ import Testing
         message.records = [WireRecord()]
         message.recordBatches = Data("batches".utf8)
         let bytes: [UInt8] = try message.serializedBytes()
-        let answer = try FetchResponseView(decoding: ByteBuffer(bytes: bytes))
-        #expect(answer.highWatermark == 12 && answer.logStartOffset == 0)
-        #expect(answer.leaderEpoch == 4)
-        #expect(String(buffer: answer.batches) == "batches")
+        let response = try FetchResponseView(decoding: ByteBuffer(bytes: bytes))
+        #expect(response.highWatermark == 12 && response.logStartOffset == 0)
+        #expect(response.leaderEpoch == 4)
+        #expect(String(buffer: response.batches) == "batches")
     }
 
     // MARK: Invalid values
@@ -38,12 +38,12 @@ import Testing
     @Test(
         arguments: [(0, 0), (41, 41), (-3, -3), (Int64.max - 5, -1), (Int64.max, -1)]
             as [(Int64, Int64)])
-    func anOffsetBeyondAnyLogCountsAsUnknownToAProducer(told: Int64, taken: Int64) throws {
+    func anOffsetBeyondAnyLogCountsAsUnknownToAProducer(reported: Int64, expected: Int64) throws {
         var result = WireProduceResult()
-        result.baseOffset = told
+        result.baseOffset = reported
         var message = WireProduceResponse()
         message.results = [result]
-        #expect(try ProducerSender.baseOffset(in: .encoding(message)) == taken)
+        #expect(try ProducerSender.baseOffset(in: .encoding(message)) == expected)
     }
 
     @Test func anOverflowingLagSaturates() {
@@ -57,15 +57,15 @@ import Testing
         progress.updateHighWatermark(Offset(.min), of: 1)
         #expect(progress.lag(of: name) == 0)
 
-        var answer = WireDescribeGroupResponse()
+        var response = WireDescribeGroupResponse()
         for (partition, lag) in [(0, .max), (1, .min), (2, 7)] as [(Int32, Int64)] {
             var described = WireGroupPartition()
             described.topic = "t"
             described.partition = partition
             described.lag = lag
-            answer.partitions.append(described)
+            response.partitions.append(described)
         }
-        #expect(GroupDescription(answer).lag == .max)
+        #expect(GroupDescription(response).lag == .max)
     }
 
     @Test func malformedMessagesAreRejected() {
@@ -74,8 +74,8 @@ import Testing
         for length in 0..<200 {
             let bytes = (0..<length).map { _ in UInt8.random(in: 0...255, using: &generator) }
             // Decoding must not trap on any input, or trust a length field.
-            let answer = try? FetchResponseView(decoding: ByteBuffer(bytes: bytes))
-            #expect((answer?.batches.readableBytes ?? 0) <= length, "seed \(seed)")
+            let response = try? FetchResponseView(decoding: ByteBuffer(bytes: bytes))
+            #expect((response?.batches.readableBytes ?? 0) <= length, "seed \(seed)")
         }
         let tooLong = ByteBuffer(bytes: [15 << 3 | 2, 0xff, 0xff, 0xff, 0xff, 0x7f, 1])
         #expect(throws: MillraceError.self) { try FetchResponseView(decoding: tooLong) }

@@ -73,10 +73,10 @@ import Testing
     }
 
     @Test func atTheLimitTheConnectionThatDoesNotReadIsEvicted() {
-        let (deaf, reader) = (open("deaf"), open("reader"))
-        let unread = deaf.share(ofResponse: 7 << 20)
+        let (nonReader, reader) = (open("deaf"), open("reader"))
+        let unread = nonReader.forceReserve(response: 7 << 20)
         pass(.seconds(5))
-        let response = reader.share(ofResponse: 10 << 20)
+        let response = reader.forceReserve(response: 10 << 20)
         #expect(events == ["evict deaf"])
         _ = consume unread
         #expect(memory.usage(of: .responses).bytes == response.byteCount)
@@ -161,7 +161,7 @@ import Testing
     @Test func readsWaitAtTheLimitAndOnlyClientsThatDoNotReadAreEvicted() throws {
         var granted: [MemoryBudget.Reservation] = []
         let large = open("large")
-        let response = large.share(ofResponse: 8 << 20)
+        let response = large.forceReserve(response: 8 << 20)
         let consumers = (0..<10).map { open("\($0)") }
         for consumer in consumers {
             let taken = memory.take(Self.megabyte, for: try #require(consumer.id)) { [world] _ in

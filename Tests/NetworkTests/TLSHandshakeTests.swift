@@ -77,10 +77,11 @@ import Testing
         for path in [address, name] { try? FileManager.default.removeItem(atPath: path) }
     }
 
-    private func client(trusting authority: String, certificate: String? = nil) throws -> TLSContext
+    private func client(trusting caCertificate: String, certificate: String? = nil) throws
+        -> TLSContext
     {
         try TLSContext(
-            .client(protocol: "h2"), caFile: authority, certificate: certificate,
+            .client(protocol: "h2"), caFile: caCertificate, certificate: certificate,
             key: certificate,
             logger: Logger(label: "test") { [lines] _ in Recorder(lines: lines) })
     }
@@ -88,11 +89,13 @@ import Testing
     /// Connects to 127.0.0.1; returns what each end has learned: the peer's subject, or the failure.
     private func handshake(
         _ client: TLSContext, host: String, with certificate: String,
-        requiring authority: String? = nil
+        requiring caCertificate: String? = nil
     ) throws -> (client: String, server: String) {
         let server = try TLSContext(
-            .server(asksForCertificate: authority != nil, requiresCertificate: authority != nil),
-            caFile: authority, certificate: certificate, key: certificate)
+            .server(
+                requestsCertificate: caCertificate != nil, requiresCertificate: caCertificate != nil
+            ),
+            caFile: caCertificate, certificate: certificate, key: certificate)
         let channels = [EmbeddedChannel(), EmbeddedChannel()]
         var results = ["", ""]
         for (index, context) in [client, server].enumerated() {
@@ -134,7 +137,7 @@ import Testing
 
     @Test func aClientWithoutTLSIsReported() async throws {
         let context = try TLSContext(
-            .server(asksForCertificate: false, requiresCertificate: false), caFile: nil,
+            .server(requestsCertificate: false, requiresCertificate: false), caFile: nil,
             certificate: name, key: name)
         let handler = TLSHandler(
             context, identify: { caller, _ in caller },

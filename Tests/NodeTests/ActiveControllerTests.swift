@@ -98,7 +98,7 @@ import Testing
         #expect(responses.list == ["NOT_CONTROLLER"])
     }
 
-    @Test func changeThatIsTooLargeIsRefusedAsSuch() {
+    @Test func oversizedChangeIsRejectedAsTooLarge() {
         lead()
         log.isTooSmall = true
         let responses = Responses()
@@ -120,7 +120,7 @@ import Testing
         }
     }
 
-    @Test func heartbeatDoesNotWaitForTheChangesOfOthers() {
+    @Test func heartbeatDoesNotWaitForUnrelatedChanges() {
         lead()
         let responses = Responses()
         register(1, responses)

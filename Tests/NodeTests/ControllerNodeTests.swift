@@ -123,8 +123,8 @@ import Testing
             request.previousBrokerEpoch = -1
             request.maxFeatureLevel = MetadataFeatures.supported.upperBound
             let client = try cluster.client(101)
-            var refusal: Failure?
-            while refusal?.code != .duplicateBrokerRegistration {
+            var rejection: Failure?
+            while rejection?.code != .duplicateBrokerRegistration {
                 do {
                     let _: WireRegisterBrokerResponse = try await client.call(
                         "/millrace.internal.v1.Controller/RegisterBroker", request,
@@ -132,15 +132,15 @@ import Testing
                     Issue.record("the second process was registered")
                     break
                 } catch {
-                    refusal = error as? Failure
+                    rejection = error as? Failure
                 }
                 // The first process counts as alive once it has sent heartbeats for a while.
                 let codes: [ErrorCode?] = [.brokerNotAvailable, .duplicateBrokerRegistration]
-                try #require(codes.contains(refusal?.code), "\(String(describing: refusal))")
+                try #require(codes.contains(rejection?.code), "\(String(describing: rejection))")
                 #expect(try await broker.heartbeat().isFenced == false)
                 try await Task.sleep(for: .milliseconds(50))
             }
-            #expect(refusal?.message.contains("alive at 127.0.0.1:") == true)
+            #expect(rejection?.message.contains("alive at 127.0.0.1:") == true)
             #expect(try await broker.heartbeat().isFenced == false)
             await broker.die()
         }

@@ -29,7 +29,7 @@ import Testing
         }
     }
 
-    @Test func standbyRefusesBrokersAndNamesTheActiveController() async throws {
+    @Test func standbyRejectsBrokersAndNamesTheActiveController() async throws {
         try await TestControllers.run(3) { cluster in
             let active = try await cluster.active(asking: 101)
             let standby = try #require(cluster.voters.first { $0.id != active })
@@ -45,7 +45,7 @@ import Testing
         }
     }
 
-    @Test("Q1") func nextActiveControllerKnowsWhatTheLastOneCommitted() async throws {
+    @Test("Q1") func committedMetadataSurvivesControllerFailover() async throws {
         try await TestControllers.run(3) { cluster in
             let broker = try await TestBroker(1, in: cluster)
             let first = try await cluster.active(asking: 101)

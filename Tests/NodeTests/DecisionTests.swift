@@ -37,7 +37,7 @@ import Testing
         _ = try harness.serve(2)
         for number in 0..<30 { harness.createTopic("t\(number)", [[1, 2]]) }
         #expect(leaders(of: 1) == 30)
-        harness.controller.brokerGone(1, epoch: epoch)
+        harness.controller.fenceDeadBroker(1, epoch: epoch)
         #expect(harness.log.uncommitted.count > 1)
         harness.register(3, responses)
         while harness.log.uncommitted.count > 1 {
@@ -60,14 +60,14 @@ import Testing
         let epoch = try harness.serve(1)
         _ = try harness.serve(2)
         for number in 0..<30 { harness.createTopic("t\(number)", [[1, 2]]) }
-        harness.controller.brokerGone(1, epoch: epoch)
+        harness.controller.fenceDeadBroker(1, epoch: epoch)
         commitOne()
         harness.controller.stoppedLeading(epoch: 1)
         #expect(leaders(of: 1) + leaders(of: 2) <= 30)
         harness.lead(2)
         harness.commitAll()
         // The remaining partitions move when the dead broker is fenced again.
-        harness.controller.brokerGone(1, epoch: epoch)
+        harness.controller.fenceDeadBroker(1, epoch: epoch)
         harness.commitAll()
         #expect(leaders(of: 1) == 0 && leaders(of: 2) == 30)
     }
@@ -97,7 +97,7 @@ import Testing
         _ = try harness.serve(2)
         harness.createTopic("t", [[1, 2]])
         // Proposed, but never committed.
-        harness.controller.brokerGone(1, epoch: epoch)
+        harness.controller.fenceDeadBroker(1, epoch: epoch)
         harness.controller.submit { state, _ throws(Failure) in
             try state.deleteTopic(named: "t")
         } completion: { [responses] result in
@@ -140,7 +140,7 @@ import Testing
             try state.allocateProducerIDs(broker: 1, epoch: stale)
         }
         #expect(responses.list.last == "STALE_BROKER_EPOCH")
-        harness.controller.brokerGone(1, epoch: stale)
+        harness.controller.fenceDeadBroker(1, epoch: stale)
         #expect(harness.log.uncommitted.isEmpty)
         #expect(harness.controller.committed == before)
 

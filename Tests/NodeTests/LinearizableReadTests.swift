@@ -47,7 +47,7 @@ import Testing
     }
 
     @Test("Q28: a deposed controller responds with NOT_CONTROLLER")
-    func deposedControllerRefuses() {
+    func deposedControllerRejectsReads() {
         harness.read(responses)
         harness.log.completeReads(false)
         #expect(responses.list == ["NOT_CONTROLLER"])
@@ -79,7 +79,7 @@ import Testing
     }
 
     @Test("R23: an error response needs confirmation too, so a deposed controller never sends it")
-    func refusalsAreConfirmed() {
+    func errorResponsesAreConfirmed() {
         harness.register(1, responses)
         harness.commitAll()
         harness.register(1, responses)
@@ -124,7 +124,7 @@ import Testing
         #expect(responses.list == ["epoch 2", "true"])
     }
 
-    @Test func readsThatWaitAreLimited() {
+    @Test func pendingReadsAreLimited() {
         for _ in 0..<20_000 { harness.controller.read { _ in } }
         harness.read(responses)
         #expect(responses.list == ["THROTTLING_QUOTA_EXCEEDED"])

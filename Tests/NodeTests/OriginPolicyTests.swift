@@ -19,18 +19,18 @@ import Testing
         "http://localhost:9092", "http://10.0.0.7:9092", "http://[::1]:9092", "http://broker1",
         "http://B1.example:9092", "https://any.example",
     ])
-    func aPageOfThisNodeMayCall(_ origin: String) {
+    func sameOriginRequestsAreAllowed(_ origin: String) {
         #expect(allows(origin))
     }
 
-    @Test func aPageOfAnotherSiteMayNot() {
+    @Test func crossOriginRequestsAreRejected() {
         #expect(!allows("http://10.0.0.9", sentTo: "10.0.0.7:9092"))
         #expect(!allows("http://localhost:3000", site: "same-site", sentTo: "localhost:9092"))
         #expect(!allows("https://evil.example", site: "cross-site"))
         #expect(!allows("null"))
     }
 
-    @Test func aForeignNameForThisNodesAddressIsNotEnough() {
+    @Test func aForeignHostNameIsRejected() {
         #expect(!allows("http://evil.example:9092"))
         #expect(!allows("http://10.0.0.7.evil.example:9092", site: "same-origin"))
     }

@@ -74,7 +74,7 @@ import Testing
         }
     }
 
-    @Test func controllersThatCannotVoteAreRefused() async throws {
+    @Test func controllersThatCannotVoteAreRejected() async throws {
         try await TestControllers.run(1) { cluster in
             let broker = try await TestBroker(1, in: cluster)
             #expect(await code { try await add(cluster, 1) } == .invalidRequest)
@@ -121,7 +121,7 @@ import Testing
         Issue.record("never: \(what); the last error: \(lastError)")
     }
 
-    @Test func leadershipIsHandedOver() async throws {
+    @Test func leadershipIsTransferred() async throws {
         try await TestControllers.run(3) { cluster in
             let first = try await cluster.active(asking: 101)
             let next = try #require(cluster.voters.first { $0.id != first }).id

@@ -52,7 +52,7 @@ struct RaftServiceTests {
             loop.execute {
                 let peers = RaftPeers(
                     clusterID: Self.clusterID, eventLoop: loop, logger: Self.quiet)
-                peers.ask(2, at: server, request, timeout: .seconds(30)) { result in
+                peers.sendRequest(2, at: server, request, timeout: .seconds(30)) { result in
                     peers.close()
                     continuation.resume(returning: result)
                 }
@@ -151,7 +151,7 @@ struct RaftServiceTests {
         .snapshot(SnapshotID(endOffset: 20, epoch: 3)), .notLeader, .fencedEpoch, .unknownEpoch,
         .offsetOutOfRange, .unavailable,
     ])
-    func everyOutcomeOfAFetchArrives(outcome: FetchResponse.Outcome) async throws {
+    func everyFetchOutcomeRoundTrips(outcome: FetchResponse.Outcome) async throws {
         let response = PeerResponse(
             .raft(.fetch(FetchResponse(epoch: 5, leader: nil, outcome: outcome))))
         _ = try await withServer(responding: .success(response)) { server, loop in
@@ -160,7 +160,7 @@ struct RaftServiceTests {
         }
     }
 
-    @Test func aRefusalArrivesWithItsReason() async throws {
+    @Test func aRejectionCarriesItsReason() async throws {
         let failure = Failure(.inconsistentClusterID, "this is another cluster")
         _ = try await withServer(responding: .failure(failure)) { server, loop in
             let result = await send(Self.exchanges[0].0, at: server, on: loop)

@@ -16,16 +16,16 @@ struct ActiveControllerCallsTests {
     private final class Controllers: Sendable {
         struct State {
             var leader: Endpoint?
-            var asked: [Endpoint] = []
-            var answers: [Endpoint: Result<String, Failure>] = [:]
+            var contacted: [Endpoint] = []
+            var responses: [Endpoint: Result<String, Failure>] = [:]
         }
 
         let state = Mutex(State())
 
-        func ask(_ controller: Endpoint) -> Result<String, Failure> {
+        func respond(_ controller: Endpoint) -> Result<String, Failure> {
             state.withLock { state in
-                state.asked.append(controller)
-                return state.answers[controller] ?? .success("from \(controller.host)")
+                state.contacted.append(controller)
+                return state.responses[controller] ?? .success("from \(controller.host)")
             }
         }
     }
@@ -40,13 +40,13 @@ struct ActiveControllerCallsTests {
         let calls = ActiveControllerCalls(
             eventLoop: loop, logger: Logger(label: "calls") { _ in SwiftLogNoOpLogHandler() }
         ) { controllers.state.withLock { $0.leader } }
-        let looks = Mutex(0)
+        let lookups = Mutex(0)
         return await withCheckedContinuation { continuation in
             loop.execute {
                 calls.make(
                     by: loop.now + time,
                     orServe: {
-                        let count = looks.withLock { count in
+                        let count = lookups.withLock { count in
                             count += 1
                             return count
                         }
@@ -55,7 +55,8 @@ struct ActiveControllerCallsTests {
                         continuation.resume(returning: nil)
                         return true
                     },
-                    send: { controller, _, answered in answered(controllers.ask(controller)) }
+                    send: { controller, _, completion in completion(controllers.respond(controller))
+                    }
                 ) { continuation.resume(returning: $0) }
             }
         }
@@ -67,24 +68,24 @@ struct ActiveControllerCallsTests {
             controllers.state.withLock { $0.leader = Self.first }
         }
         #expect(result == .success("from first"))
-        #expect(controllers.state.withLock { $0.asked } == [Self.first])
+        #expect(controllers.state.withLock { $0.contacted } == [Self.first])
     }
 
     @Test(arguments: [
         Failure(.notController, "another one leads"),
         Failure(status: .unavailable, "no connection", isUnprocessed: true),
     ])
-    func aCallThatWasNotTakenGoesToTheSuccessor(refusal: Failure) async throws {
+    func anUnprocessedCallIsRetriedOnTheNextController(rejection: Failure) async throws {
         let controllers = Controllers()
         controllers.state.withLock { state in
             state.leader = Self.first
-            state.answers[Self.first] = .failure(refusal)
+            state.responses[Self.first] = .failure(rejection)
         }
         let result = try await call(controllers, after: 1) {
             controllers.state.withLock { $0.leader = Self.second }
         }
         #expect(result == .success("from second"))
-        #expect(controllers.state.withLock { $0.asked } == [Self.first, Self.second])
+        #expect(controllers.state.withLock { $0.contacted } == [Self.first, Self.second])
     }
 
     @Test func aPossiblyProcessedRequestIsNotRetried() async throws {
@@ -92,10 +93,10 @@ struct ActiveControllerCallsTests {
         let failure = Failure(status: .unavailable, "the connection broke")
         controllers.state.withLock { state in
             state.leader = Self.first
-            state.answers[Self.first] = .failure(failure)
+            state.responses[Self.first] = .failure(failure)
         }
         #expect(try await call(controllers) == .failure(failure))
-        #expect(controllers.state.withLock { $0.asked } == [Self.first])
+        #expect(controllers.state.withLock { $0.contacted } == [Self.first])
     }
 
     @Test func aCallEndsAtItsDeadline() async throws {
@@ -114,6 +115,6 @@ struct ActiveControllerCallsTests {
             controllers, after: 1, { isActive.withLock { $0 = true } },
             orServe: { isActive.withLock { $0 } })
         #expect(result == nil)
-        #expect(controllers.state.withLock { $0.asked } == [])
+        #expect(controllers.state.withLock { $0.contacted } == [])
     }
 }

@@ -28,9 +28,9 @@ import Testing
         try await has(["one", "two"], [member])
         await member.stop()
         let directory = try LogDirectory.open(cluster.path(1))
-        let noted = directory.checkpoint(of: LogDirectory.metadataFolder)
-        #expect(noted.highWatermark == member.witness.account.nextOffset)
-        #expect(noted.recoveryPoint == noted.highWatermark)
+        let checkpointed = directory.checkpoint(of: LogDirectory.metadataFolder)
+        #expect(checkpointed.highWatermark == member.witness.account.nextOffset)
+        #expect(checkpointed.recoveryPoint == checkpointed.highWatermark)
         try directory.close(clean: true)
         await cluster.remove()
     }

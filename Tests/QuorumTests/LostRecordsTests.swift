@@ -50,10 +50,10 @@ import Testing
 
     /// Starts two voters, one of which has lost records, and later the voter that has all records.
     private func elect(
-        _ cluster: QuorumCluster, damaged: NodeID, behind: NodeID, whole: NodeID,
+        _ cluster: QuorumCluster, corrupted: NodeID, behind: NodeID, whole: NodeID,
         after epoch: LeaderEpoch
     ) async throws {
-        var members = [try await cluster.start(damaged), try await cluster.start(behind)]
+        var members = [try await cluster.start(corrupted), try await cluster.start(behind)]
         // Many election timeouts.
         try await Task.sleep(for: .seconds(3))
         for member in members {
@@ -82,11 +82,11 @@ import Testing
             try directory.closeLog(log)
             try directory.close(clean: true)
             try await elect(
-                cluster, damaged: full[0], behind: behind, whole: full[1], after: epoch)
+                cluster, corrupted: full[0], behind: behind, whole: full[1], after: epoch)
         }
     }
 
-    @Test func aDiskFormattedWithItsOldIDsElectsNobody() async throws {
+    @Test func aDiskFormattedWithItsOldIDsElectsNoLeader() async throws {
         try await withCluster { cluster in
             let (full, behind, epoch) = try await leaveOneBehind(cluster)
             try FileManager.default.removeItem(atPath: cluster.path(full[0]))
@@ -99,12 +99,12 @@ import Testing
                             host: cluster.endpoint(id).host, port: cluster.endpoint(id).port)
                     }), records: [])
             try await elect(
-                cluster, damaged: full[0], behind: behind, whole: full[1], after: epoch)
+                cluster, corrupted: full[0], behind: behind, whole: full[1], after: epoch)
         }
     }
 
     /// The other two voters are permanently lost, and the operator has enabled unsafe recovery.
-    @Test func aFormattedDiskElectsWhatIsLeftOnceThatIsAccepted() async throws {
+    @Test func aFormattedDiskVotesOnceUnsafeRecoveryIsEnabled() async throws {
         try await withCluster { cluster in
             let (full, _, _) = try await leaveOneBehind(cluster)
             try FileManager.default.removeItem(atPath: "\(cluster.path(full[0]))/quorum-state")

@@ -74,8 +74,8 @@ struct MetadataLogDecisionTests {
     @Test func committedRecordsAreNotTruncated() {
         for isController in [true, false] {
             let committed = CommittedRecords(end: 10, isController: isController)
-            #expect(committed.objection(toTruncationAt: 9) != nil)
-            #expect(committed.objection(toTruncationAt: 10) == nil)
+            #expect(committed.rejectionReason(toTruncationAt: 9) != nil)
+            #expect(committed.rejectionReason(toTruncationAt: 10) == nil)
         }
     }
 
@@ -83,10 +83,10 @@ struct MetadataLogDecisionTests {
         let older = SnapshotID(endOffset: 9, epoch: 1)
         let newer = SnapshotID(endOffset: 10, epoch: 1)
         let controller = CommittedRecords(end: 10, isController: true)
-        #expect(controller.objection(toReplacementBy: older) != nil)
-        #expect(controller.objection(toReplacementBy: newer) == nil)
+        #expect(controller.rejectionReason(toReplacementBy: older) != nil)
+        #expect(controller.rejectionReason(toReplacementBy: newer) == nil)
         let observer = CommittedRecords(end: 10, isController: false)
-        #expect(observer.objection(toReplacementBy: older) == nil)
+        #expect(observer.rejectionReason(toReplacementBy: older) == nil)
     }
 
     // MARK: Log coverage at startup

@@ -49,7 +49,7 @@ struct MetadataLogTests {
     }
 
     /// A partitioned leader has records of epoch 3 where the others committed records of epoch 5.
-    @Test func aResetThatIsBrokenOffAnywhereIsFinishedAtTheNextStart() throws {
+    @Test func anInterruptedResetIsFinishedAtTheNextStart() throws {
         let id = SnapshotID(endOffset: 30, epoch: 5)
         var isDone = false
         var changes = 0

@@ -66,8 +66,8 @@ final class NetworkPeers: QuorumPeers, @unchecked Sendable {
     fileprivate let eventLoop: any EventLoop
     /// The listener to which each connection leads.
     private var connections: [NodeID: Int] = [:]
-    private var questions: [Int: InFlightRequest] = [:]
-    private var lastQuestion = 0
+    private var inFlightRequests: [Int: InFlightRequest] = [:]
+    private var lastRequestNumber = 0
     var onDisconnect: ((NodeID) -> Void)?
 
     init(_ network: PeerNetwork, clusterID: String, eventLoop: any EventLoop) {
@@ -77,7 +77,7 @@ final class NetworkPeers: QuorumPeers, @unchecked Sendable {
         network.add(self)
     }
 
-    func ask(
+    func sendRequest(
         _ peer: NodeID, at address: Endpoint, _ request: PeerRequest, timeout: Duration,
         completion: @escaping @Sendable (Result<PeerResponse, Failure>) -> Void
     ) {
@@ -89,12 +89,12 @@ final class NetworkPeers: QuorumPeers, @unchecked Sendable {
             return eventLoop.execute { [failure] in completion(.failure(failure)) }
         }
         connections[peer] = listener
-        lastQuestion += 1
-        let number = lastQuestion
+        lastRequestNumber += 1
+        let number = lastRequestNumber
         let timeout = eventLoop.scheduleTask(in: .nanoseconds(timeout.nanoseconds)) {
             self.end(number, .failure(Failure(status: .deadlineExceeded, "timed out")))
         }
-        questions[number] = InFlightRequest(
+        inFlightRequests[number] = InFlightRequest(
             listener: listener, timeout: timeout, completion: completion)
         node.eventLoop.execute { [clusterID] in
             node.receive(request, clusterID: clusterID) { result in
@@ -104,15 +104,15 @@ final class NetworkPeers: QuorumPeers, @unchecked Sendable {
     }
 
     private func end(_ number: Int, _ result: Result<PeerResponse, Failure>) {
-        guard let question = questions.removeValue(forKey: number) else { return }
-        question.timeout.cancel()
-        question.completion(result)
+        guard let inFlight = inFlightRequests.removeValue(forKey: number) else { return }
+        inFlight.timeout.cancel()
+        inFlight.completion(result)
     }
 
     fileprivate func disconnect(from listener: Int) {
         let lost = connections.filter { $0.value == listener }.keys.sorted()
         for peer in lost { connections[peer] = nil }
-        for (number, question) in questions where question.listener == listener {
+        for (number, inFlight) in inFlightRequests where inFlight.listener == listener {
             end(number, .failure(Failure(status: .unavailable, "the connection broke")))
         }
         for peer in lost { onDisconnect?(peer) }
@@ -120,7 +120,7 @@ final class NetworkPeers: QuorumPeers, @unchecked Sendable {
 
     func close() {
         connections = [:]
-        for number in questions.keys.sorted() {
+        for number in inFlightRequests.keys.sorted() {
             end(number, .failure(Failure(status: .unavailable, "the connection is closed")))
         }
     }

@@ -131,7 +131,7 @@ final class Member: Sendable {
         }
     }
 
-    private func answer<Value: Sendable>(
+    private func awaitResult<Value: Sendable>(
         _ body:
             @escaping @Sendable (
                 QuorumNode, @escaping @Sendable (Result<Value, QuorumError>) -> Void
@@ -145,14 +145,14 @@ final class Member: Sendable {
     }
 
     func read() async throws -> Offset {
-        try await answer { node, done in node.read(done) }
+        try await awaitResult { node, done in node.read(done) }
     }
 
     func add(
         _ id: NodeID, directory: DirectoryID? = nil, at endpoint: Endpoint,
         within time: TimeAmount = .seconds(30)
     ) async throws -> [NodeID] {
-        try await answer { node, done in
+        try await awaitResult { node, done in
             node.addVoter(
                 id: id, directory: directory, host: endpoint.host, port: endpoint.port,
                 deadline: .now() + time
@@ -164,7 +164,7 @@ final class Member: Sendable {
         _ id: NodeID, directory: DirectoryID? = nil,
         options: VoterChangeOptions = VoterChangeOptions(), within time: TimeAmount = .seconds(30)
     ) async throws -> [NodeID] {
-        try await answer { node, done in
+        try await awaitResult { node, done in
             node.removeVoter(
                 id: id, directory: directory, options: options, deadline: .now() + time
             ) {
@@ -174,7 +174,7 @@ final class Member: Sendable {
     }
 
     func transfer(to id: NodeID?) async throws -> NodeID {
-        try await answer { node, done in
+        try await awaitResult { node, done in
             node.transferLeadership(to: id, deadline: .now() + .seconds(30)) {
                 done($0.map(\.leader))
             }

@@ -130,7 +130,7 @@ import Testing
         }
     }
 
-    @Test func proposalsAreRefusedWhereNobodyLeads() async throws {
+    @Test func proposalsAreRejectedWithoutALeader() async throws {
         try await withCluster { cluster in
             let member = try await cluster.start(1)
             await #expect(throws: QuorumError.self) { try await member.propose(["x"]) }
@@ -161,11 +161,11 @@ import Testing
             await member.stop()
             let file = "\(cluster.path(1))/quorum-state"
             let good = try Data(contentsOf: URL(filePath: file))
-            let damaged = [
+            let corrupted = [
                 Data(), good.prefix(good.count / 2), Data("garbage".utf8),
                 Data(repeating: 0, count: good.count), Data(repeating: 32, count: 1 << 17),
             ]
-            for bytes in damaged {
+            for bytes in corrupted {
                 try bytes.write(to: URL(filePath: file))
                 let again = try await cluster.start(1)
                 _ = try await cluster.leader(of: [again])
@@ -263,7 +263,7 @@ import Testing
         }
     }
 
-    @Test func failedSyncTakesTheNodeOutForGood() async throws {
+    @Test func failedSyncStopsTheNodePermanently() async throws {
         try await withCluster { cluster in
             let disks = (0..<3).map { _ in FaultyDisk() }
             var members: [Member] = []
@@ -377,7 +377,7 @@ import Testing
             let member = try await cluster.start(1)
             _ = try await cluster.leader(of: [member])
             let epoch = try await member.node.onLoop { $0.epoch }
-            func ask(
+            func sendRequest(
                 _ request: RaftRequest, clusterID: String = cluster.clusterID
             ) async -> Result<PeerResponse, Failure> {
                 await withCheckedContinuation { continuation in
@@ -389,12 +389,12 @@ import Testing
             var vote = VoteRequest(
                 candidate: ReplicaKey(id: 9), epoch: 1_000, lastEpoch: 0, endOffset: 0,
                 isPreVote: false, voter: ReplicaKey(id: 1))
-            let stranger = await ask(.vote(vote), clusterID: "another-cluster")
-            #expect(throws: Failure.self) { try stranger.get() }
+            let foreignResponse = await sendRequest(.vote(vote), clusterID: "another-cluster")
+            #expect(throws: Failure.self) { try foreignResponse.get() }
             vote.epoch = LeaderEpoch(.max)
-            let lastEpoch = await ask(.vote(vote))
+            let lastEpoch = await sendRequest(.vote(vote))
             #expect(throws: Failure.self) { try lastEpoch.get() }
-            let fetch = await ask(
+            let fetch = await sendRequest(
                 .fetch(
                     FetchRequest(
                         replica: ReplicaKey(id: -7), epoch: 0, fetchOffset: Offset(.min),

@@ -22,7 +22,7 @@ extension QuorumSnapshotTests {
             // The first failed start must not make the directory look new.
             for _ in 0..<2 {
                 #expect(
-                    try await refusal(cluster)
+                    try await startupError(cluster)
                         == .missingSnapshot(folder: cluster.logPath(1), logStart: 0))
             }
         }
@@ -39,7 +39,7 @@ extension QuorumSnapshotTests {
     }
 
     /// Starts the only controller, which has no leader to refetch from; returns its fatal error.
-    private func refusal(_ cluster: QuorumCluster) async throws -> QuorumError? {
+    private func startupError(_ cluster: QuorumCluster) async throws -> QuorumError? {
         let member = try await cluster.start(1) { options in
             options.bootstrapServers = [cluster.endpoint(1)]
             options.fetchTimeout = .milliseconds(100)
@@ -54,7 +54,7 @@ extension QuorumSnapshotTests {
         _ cluster: QuorumCluster, _ isExpected: (QuorumError) -> Bool
     ) async throws {
         let before = try files(cluster, 1)
-        let error = try await refusal(cluster)
+        let error = try await startupError(cluster)
         #expect(error.map(isExpected) == true, "\(String(describing: error))")
         #expect(
             try files(cluster, 1).filter { $0.hasSuffix("checkpoint") }
@@ -70,9 +70,9 @@ extension QuorumSnapshotTests {
             func isCorrupt(_ error: QuorumError) -> Bool {
                 if case .corruptSnapshot = error { true } else { false }
             }
-            for damage in ["header", "middle", "footer", "empty"] {
+            for corruption in ["header", "middle", "footer", "empty"] {
                 var data = whole
-                switch damage {
+                switch corruption {
                 case "header": data[80] ^= 1
                 case "middle": data[whole.count / 2] ^= 1
                 case "footer": data.removeLast(10)
@@ -102,7 +102,7 @@ extension QuorumSnapshotTests {
         }
     }
 
-    @Test func snapshotNewerThanTheLogFinishesTheJob() async throws {
+    @Test func snapshotNewerThanTheLogCompletesItsInstallation() async throws {
         try await withCluster(1) { cluster in
             var member = try await cluster.start(1, change: Self.often)
             _ = try await cluster.leader(of: [member])

@@ -130,14 +130,14 @@ import Testing
             try await fill(
                 cluster, try await cluster.leader(of: members), until: members, records: &records)
             // One node is far behind, one is a new controller, and one a new broker.
-            let comers = try await startAll(cluster, [3, 4, 101])
-            try await has(records, members + comers)
-            for member in comers { #expect(member.witness.account.snapshotsLoaded.count == 1) }
-            let leader = try await cluster.leader(of: members + comers)
+            let lateJoiners = try await startAll(cluster, [3, 4, 101])
+            try await has(records, members + lateJoiners)
+            for member in lateJoiners { #expect(member.witness.account.snapshotsLoaded.count == 1) }
+            let leader = try await cluster.leader(of: members + lateJoiners)
             _ = try await leader.propose(["after"])
             records.append("after")
-            try await has(records, members + comers)
-            for member in members + comers { await member.stop() }
+            try await has(records, members + lateJoiners)
+            for member in members + lateJoiners { await member.stop() }
             // The fetched snapshot is enough for a restart.
             let again = try await startAll(cluster, [1, 3, 4, 101])
             try await has(records, again)

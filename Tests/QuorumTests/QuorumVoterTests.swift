@@ -120,7 +120,7 @@ import Testing
         }
     }
 
-    @Test func removedLeaderCommitsItsRemovalAndDisturbsNobody() async throws {
+    @Test func removedLeaderCommitsItsRemovalAndDisruptsNoVoter() async throws {
         try await withCluster { cluster in
             var members: [Member] = []
             for id in [1, 2, 3] as [NodeID] { members.append(try await cluster.start(id)) }
@@ -203,9 +203,9 @@ import Testing
             // On a busy machine the voters may elect another leader at any moment.
             try await eventually("a refusal by a leader that stays") {
                 let leader = try await cluster.leader(of: live)
-                let refusal = await code { _ = try await leader.transfer(to: dead.id) }
+                let rejection = await code { _ = try await leader.transfer(to: dead.id) }
                 let stays = leader.witness.account.leading != nil
-                return refusal == .invalidRequest && stays ? true : nil
+                return rejection == .invalidRequest && stays ? true : nil
             }
             for member in live { await member.stop() }
         }
@@ -386,8 +386,8 @@ import Testing
                 }
                 #expect(levels == 1...(member.id.rawValue + 1))
             }
-            let stranger = ReplicaKey(id: 3, directory: .random())
-            #expect(try await leader.node.onLoop { $0.metadataLevels(of: stranger) } == nil)
+            let foreignReplica = ReplicaKey(id: 3, directory: .random())
+            #expect(try await leader.node.onLoop { $0.metadataLevels(of: foreignReplica) } == nil)
             for member in members { await member.stop() }
         }
     }
@@ -440,7 +440,7 @@ import Testing
         }
     }
 
-    @Test func nodeOfAnotherClusterIsNotTaken() async throws {
+    @Test func nodeOfAnotherClusterIsRejected() async throws {
         try await withCluster(1) { cluster in
             let member = try await cluster.start(1)
             let leader = try await cluster.leader(of: [member])

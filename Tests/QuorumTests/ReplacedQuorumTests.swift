@@ -31,7 +31,7 @@ import Testing
         return header
     }
 
-    @Test func aLeaderIsKnownByTheLastCommittedBatch() throws {
+    @Test func aLeaderIsVerifiedByTheLastCommittedBatch() throws {
         let records = fetchResponse(.records([], highWatermark: 50, logStartOffset: 0))
         #expect(committed.compare(with: records, first: try header(38)) == .same)
         for other in [
@@ -44,7 +44,7 @@ import Testing
         }
     }
 
-    @Test func aLeaderThatLacksCommittedRecordsIsAnother() {
+    @Test func aLeaderThatLacksCommittedRecordsBelongsToAnotherQuorum() {
         let diverging = fetchResponse(.diverging(EpochEnd(epoch: 2, endOffset: 30)))
         guard case .different = committed.compare(with: diverging, first: nil) else {
             Issue.record("a log that ends before is taken for the same")
@@ -74,9 +74,9 @@ import Testing
         let path = "\(directory)/\(ObservedCommit.fileName)"
         let bytes = try #require(try fileSystem.readFile(path))
         for index in bytes.indices {
-            var damaged = bytes
-            damaged[index] ^= 1
-            #expect(ObservedCommit(decoding: damaged) == nil, "byte \(index)")
+            var corrupted = bytes
+            corrupted[index] ^= 1
+            #expect(ObservedCommit(decoding: corrupted) == nil, "byte \(index)")
         }
     }
 
@@ -119,7 +119,7 @@ import Testing
             })
     }
 
-    private func expectRefusal(_ member: Member) async throws {
+    private func expectRejection(_ member: Member) async throws {
         let error = try await eventually("the broker fails") {
             member.failure.error.withLock { $0 }
         }
@@ -146,7 +146,7 @@ import Testing
             let leader = try await cluster.leader(of: [controller])
             for index in 0..<count { _ = try await leader.propose(["new \(index)"]) }
             broker = try await cluster.start(101)
-            try await expectRefusal(broker)
+            try await expectRejection(broker)
             #expect(broker.witness.account.records == [])
             #expect(broker.witness.account.leader == nil)
             await broker.stop()
@@ -164,7 +164,7 @@ import Testing
     }
 
     /// The old quorum was in a later epoch than the new one, as after some elections.
-    @Test func aBrokerThatRunsRefusesAQuorumThatIsReplacedUnderIt() async throws {
+    @Test func aRunningBrokerRejectsAReplacedQuorum() async throws {
         try await withCluster { cluster in
             for _ in 0..<2 {
                 let controller = try await cluster.start(1)
@@ -179,7 +179,7 @@ import Testing
             try replaceQuorum(cluster)
             controller = try await cluster.start(1)
             _ = try await cluster.leader(of: [controller]).propose(["other"])
-            try await expectRefusal(broker)
+            try await expectRejection(broker)
             #expect(broker.witness.account.records == ["one"])
             await broker.stop()
             await controller.stop()

@@ -114,14 +114,14 @@ import Testing
         }
     }
 
-    @Test func flippedBitAnywhereIsNoticedOrWithoutMeaning() throws {
+    @Test func flippedBitAnywhereIsDetectedOrHarmless() throws {
         try withFolder { folder in
             let path = try write(["one", "two"], to: folder)
             let whole = try bytes(path)
             for index in whole.indices {
-                var damaged = whole
-                damaged[index] ^= 1 << UInt8(index % 8)
-                try put(damaged, at: path)
+                var corrupted = whole
+                corrupted[index] ^= 1 << UInt8(index % 8)
+                try put(corrupted, at: path)
                 do {
                     let records = try read(path)
                     // A batch's epoch is outside its checksum, and is unused in snapshots.
@@ -187,7 +187,7 @@ import Testing
         }
     }
 
-    @Test func abandonedOrUnfinishedSnapshotIsNone() throws {
+    @Test func abandonedOrUnfinishedSnapshotIsIgnored() throws {
         try withFolder { folder in
             var writer = try SnapshotWriter(id, in: folder, voters: nil, timestamp: 0)
             try writer.append([1, 2, 3])
@@ -212,7 +212,7 @@ import Testing
         #expect(try ControlRecord(key: record.key, value: record.value) == record)
     }
 
-    @Test func votersRecordCutOrGarbledIsRefusedOrStillAVoterSet() throws {
+    @Test func corruptVotersRecordIsRejectedOrStillValid() throws {
         let record = ControlRecord.voters(try #require(voters))
         let value = Array(record.value.readableBytesView)
         for length in 0..<value.count {
@@ -237,7 +237,7 @@ import Testing
         }
     }
 
-    @Test func nodeNamedTwiceIsNoVoterSet() throws {
+    @Test func duplicateVoterIsRejected() throws {
         let set = try #require(voters)
         var value = ControlRecord.voters(set).value
         let garbled = Array(value.readBytes(length: value.readableBytes) ?? [])

@@ -81,7 +81,7 @@ import Testing
         }
     }
 
-    @Test func requestsThatCannotBeServedSayWhatToDo() async throws {
+    @Test func unservableRequestsGetActionableErrors() async throws {
         var router = Router.echo
         router.register("/test/Stream", streaming: true) { $0.finish() }
         let json = "application/json"

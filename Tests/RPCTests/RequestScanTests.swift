@@ -11,7 +11,7 @@ import Testing
     private static let encodings: [PayloadEncoding] = [.protobuf, .json]
 
     /// Why the request is refused; `nil` if it is decoded unchanged.
-    private func refusal<M: Message & Equatable>(
+    private func rejection<M: Message & Equatable>(
         of request: M, _ encoding: PayloadEncoding, charge: @escaping (Int) -> Bool = { _ in true }
     ) throws -> Failure? {
         let bytes = try encoding.encode(request)
@@ -40,13 +40,14 @@ import Testing
         let count = 5_000
         func charged(_ request: some Message & Equatable) throws -> Int {
             var total = 0
-            let failure = try refusal(of: request, encoding) { bytes in
+            let failure = try rejection(of: request, encoding) { bytes in
                 total += bytes
                 return true
             }
             #expect(failure == nil)
             #expect(
-                try refusal(of: request, encoding) { _ in false }?.code == .throttlingQuotaExceeded)
+                try rejection(of: request, encoding) { _ in false }?.code
+                    == .throttlingQuotaExceeded)
             return total / count
         }
         var strings = WireMetadataRequest()
@@ -70,12 +71,14 @@ import Testing
         ]
         for text in texts {
             let failures = [
-                try refusal(of: WireFetchRequest.with { $0.topic = text }, encoding),
-                try refusal(of: WireMetadataRequest.with { $0.topics = ["t", text] }, encoding),
-                try refusal(of: WireCreateTopicRequest.with { $0.configs = [text: ""] }, encoding),
-                try refusal(of: WireCreateTopicRequest.with { $0.configs = ["k": text] }, encoding),
-                try refusal(of: WireSearchRequest.with { $0.key.text = text }, encoding),
-                try refusal(
+                try rejection(of: WireFetchRequest.with { $0.topic = text }, encoding),
+                try rejection(of: WireMetadataRequest.with { $0.topics = ["t", text] }, encoding),
+                try rejection(
+                    of: WireCreateTopicRequest.with { $0.configs = [text: ""] }, encoding),
+                try rejection(
+                    of: WireCreateTopicRequest.with { $0.configs = ["k": text] }, encoding),
+                try rejection(of: WireSearchRequest.with { $0.key.text = text }, encoding),
+                try rejection(
                     of: WireSearchRequest.with {
                         $0.key.json.structValue.fields["k"] = .init(stringValue: text)
                     },
@@ -84,7 +87,7 @@ import Testing
             #expect(failures.map { $0?.code } == Array(repeating: .invalidRequest, count: 6))
         }
         let longest = String(repeating: "x", count: 32_767)
-        #expect(try refusal(of: WireFetchRequest.with { $0.topic = longest }, encoding) == nil)
+        #expect(try rejection(of: WireFetchRequest.with { $0.topic = longest }, encoding) == nil)
     }
 
     @Test func unknownFieldsAreAcceptedAndMalformedOnesAreNot() throws {

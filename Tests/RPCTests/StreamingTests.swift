@@ -67,11 +67,11 @@ import Testing
             let stream = fixture.client.serverStream(
                 "/test/Echo", [messages[0]], isBidirectional: true,
                 onMessage: { message in
-                    let heard = sizes.withLock { sizes in
+                    let receivedCount = sizes.withLock { sizes in
                         sizes.append(message.readableBytes)
                         return sizes.count
                     }
-                    if heard == count { all.happen() }
+                    if receivedCount == count { all.happen() }
                 }, onEnd: { _ in })
             for message in messages.dropFirst() { stream.send([message]) }
             await all.value
@@ -99,22 +99,22 @@ import Testing
             call.fail(Failure(.invalidRequest, "no"))
         }
         try await Fixture.run(router) { fixture in
-            func ask(_ path: String) async throws -> RawRequest.Response {
+            func sendRequest(_ path: String) async throws -> RawRequest.Response {
                 try await RawRequest.send(
                     ["content-type": "application/json"], path: path, body: Array("{}".utf8),
                     port: fixture.server.port, group: fixture.group)
             }
-            let lines = try await ask("/test/Lines")
+            let lines = try await sendRequest("/test/Lines")
             #expect(lines.headers["content-type"] == "application/x-ndjson")
             #expect(lines.trailers == nil)
             #expect(lines.text == #"{"clusterId":"a"}"# + "\n" + #"{"clusterId":"b\n"}"# + "\n")
-            let broken = try await ask("/test/Break")
+            let broken = try await sendRequest("/test/Break")
             #expect(broken.status == "200")
             #expect(
                 broken.text == "{}\n" + #"{"error":{"code":"failed_precondition","message":"#
                     + #""moved away","details":[{"type":"millrace.v1.ErrorInfo","debug":"#
                     + #"{"error":"NOT_LEADER_OR_FOLLOWER","retriable":true}}]}}"# + "\n")
-            let failed = try await ask("/test/Fail")
+            let failed = try await sendRequest("/test/Fail")
             #expect(failed.status == "400")
             #expect(failed.text.hasPrefix(#"{"code":"invalid_argument","message":"no""#))
         }

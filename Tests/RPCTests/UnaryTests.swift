@@ -14,7 +14,7 @@ import Testing
         }
     }
 
-    @Test func aHandlerKnowsWhoCalls() async throws {
+    @Test func aHandlerReceivesTheCaller() async throws {
         let callers = Mutex<[Caller]>([])
         var router = Router()
         router.register("/test/Who") { call in
@@ -78,7 +78,7 @@ import Testing
         }
     }
 
-    @Test func aRefusalNamesTheLeader() async throws {
+    @Test func aRejectionNamesTheLeader() async throws {
         for host in ["10.0.0.2", "fe80::1", "a \"host\" in „Köln“, 100%"] {
             var router = Router()
             let error = Failure(
@@ -133,7 +133,7 @@ import Testing
         }
     }
 
-    @Test func anUnknownMethodSaysSo() async throws {
+    @Test func anUnknownMethodIsReported() async throws {
         try await Fixture.run(.echo) { fixture in
             for encoding in [PayloadEncoding.protobuf, .json] {
                 let result = await fixture.unary("/test/None", [], encoding: encoding)

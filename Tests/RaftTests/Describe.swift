@@ -33,8 +33,8 @@ enum Describe {
         switch response {
         case .vote(let vote):
             (vote.isGranted ? "granted" : "refused") + known(vote.epoch, vote.leader)
-        case .beginQuorumEpoch(let answer): "begin noted" + known(answer.epoch, answer.leader)
-        case .endQuorumEpoch(let answer): "end noted" + known(answer.epoch, answer.leader)
+        case .beginQuorumEpoch(let body): "begin noted" + known(body.epoch, body.leader)
+        case .endQuorumEpoch(let body): "end noted" + known(body.epoch, body.leader)
         case .fetch(let fetch): outcome(fetch.outcome) + known(fetch.epoch, fetch.leader)
         case .fetchSnapshot(let fetch): outcome(fetch.outcome) + known(fetch.epoch, fetch.leader)
         }
@@ -131,7 +131,7 @@ enum Describe {
         return "\(key.id)" + letters[min(disk, letters.count - 1)]
     }
 
-    static func refusal(_ error: VoterChangeError) -> String {
+    static func rejection(_ error: VoterChangeError) -> String {
         switch error {
         case .notLeader(let leader, _): "not leader" + (leader.map { ", that is \($0)" } ?? "")
         case .pending(let offset): "the change at \(offset) is not committed yet"

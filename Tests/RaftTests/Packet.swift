@@ -36,7 +36,7 @@ enum ReplicaEvent {
     case startedLeading(LeaderEpoch)
     case stoppedLeading(LeaderEpoch)
     case confirmedRead(RequestToken, answer: Offset)
-    case answeredClient(RequestToken)
+    case respondedToClient(RequestToken)
     case broke(String)
 }
 

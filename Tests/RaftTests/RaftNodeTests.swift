@@ -65,8 +65,8 @@ struct RaftNodeTests {
         }
         var node = try leader(voters: keys)
         let now = node.nextDeadline
-        let stranger = ReplicaKey(id: 2, directory: Self.directories[3])
-        _ = node.step(fetch(by: stranger, at: 1, lastEpoch: 1, epoch: 1), now: now)
+        let otherDisk = ReplicaKey(id: 2, directory: Self.directories[3])
+        _ = node.step(fetch(by: otherDisk, at: 1, lastEpoch: 1, epoch: 1), now: now)
         #expect(node.highWatermark == nil)
         _ = node.step(fetch(by: keys[1], at: 1, lastEpoch: 1, epoch: 1), now: now)
         #expect(node.highWatermark == 1)
@@ -178,8 +178,8 @@ struct RaftNodeTests {
         }
         #expect(refused == 2_000 - RaftConfig().maxHeldResponses)
         let effects = node.step(.electionStatePersisted(write: 2), now: .zero)
-        let answered = effects.count { if case .respond = $0 { true } else { false } }
-        #expect(answered == RaftConfig().maxHeldResponses)
+        let responseCount = effects.count { if case .respond = $0 { true } else { false } }
+        #expect(responseCount == RaftConfig().maxHeldResponses)
     }
 
     @Test func returningToALostLeaderIsNotContact() throws {

@@ -21,9 +21,11 @@ struct ReadTests {
     }
 
     private func confirmationRequests(_ effects: [RaftEffect]) -> [NodeID: RequestID] {
-        var asked: [NodeID: RequestID] = [:]
-        for case .send(.beginQuorumEpoch, let peer, let id) in effects { asked[peer] = id }
-        return asked
+        var pendingRequests: [NodeID: RequestID] = [:]
+        for case .send(.beginQuorumEpoch, let peer, let id) in effects {
+            pendingRequests[peer] = id
+        }
+        return pendingRequests
     }
 
     private func confirm(
@@ -36,12 +38,12 @@ struct ReadTests {
 
     @Test func majorityInTheSameEpochConfirms() throws {
         var replica = try leader(1, 2, 3, 4, 5)
-        let asked = confirmationRequests(replica.step(.read(token(1))))
-        #expect(asked.keys.sorted() == [2, 3, 4, 5])
-        #expect(!(try confirm(asked[2], &replica)).contains(.readConfirmed(token(1))))
+        let pendingRequests = confirmationRequests(replica.step(.read(token(1))))
+        #expect(pendingRequests.keys.sorted() == [2, 3, 4, 5])
+        #expect(!(try confirm(pendingRequests[2], &replica)).contains(.readConfirmed(token(1))))
         // Each voter's response counts once.
-        #expect(!(try confirm(asked[2], &replica)).contains(.readConfirmed(token(1))))
-        #expect(try confirm(asked[5], &replica).contains(.readConfirmed(token(1))))
+        #expect(!(try confirm(pendingRequests[2], &replica)).contains(.readConfirmed(token(1))))
+        #expect(try confirm(pendingRequests[5], &replica).contains(.readConfirmed(token(1))))
     }
 
     @Test func singleVoterConfirmsAlone() throws {
@@ -51,10 +53,10 @@ struct ReadTests {
 
     @Test func readThatComesLaterWaitsForAnotherRound() throws {
         var replica = try leader(1, 2, 3)
-        let asked = confirmationRequests(replica.step(.read(token(1))))
+        let pendingRequests = confirmationRequests(replica.step(.read(token(1))))
         #expect(confirmationRequests(replica.step(.read(token(2)))).isEmpty)
         #expect(confirmationRequests(replica.step(.read(token(3)))).isEmpty)
-        let effects = try confirm(asked[2], &replica)
+        let effects = try confirm(pendingRequests[2], &replica)
         #expect(effects.contains(.readConfirmed(token(1))))
         #expect(!effects.contains(.readConfirmed(token(2))))
         let again = try confirm(confirmationRequests(effects)[3], &replica)
@@ -76,11 +78,11 @@ struct ReadTests {
         #expect(!confirmationRequests(replica.step(.read(token(2)))).isEmpty)
     }
 
-    @Test func newerEpochRefusesWhatWaits() throws {
+    @Test func newerEpochRejectsPendingReads() throws {
         var replica = try leader(1, 2, 3)
-        let asked = confirmationRequests(replica.step(.read(token(1))))
+        let pendingRequests = confirmationRequests(replica.step(.read(token(1))))
         replica.step(.read(token(2)))
-        let effects = try confirm(asked[2], &replica, epoch: 2)
+        let effects = try confirm(pendingRequests[2], &replica, epoch: 2)
         #expect(effects.contains(.readRefused(token(1))))
         #expect(effects.contains(.readRefused(token(2))))
         #expect(replica.step(.read(token(3))).contains(.readRefused(token(3))))
@@ -99,18 +101,18 @@ struct ReadTests {
 
     @Test func lostRequestIsRetried() throws {
         var replica = try leader(1, 2, 3)
-        let asked = confirmationRequests(replica.step(.read(token(1))))
-        replica.step(.requestFailed(try #require(asked[2])))
+        let pendingRequests = confirmationRequests(replica.step(.read(token(1))))
+        replica.step(.requestFailed(try #require(pendingRequests[2])))
         let again = confirmationRequests(replica.pass(.milliseconds(100)))
         #expect(try confirm(again[2], &replica).contains(.readConfirmed(token(1))))
     }
 
     @Test func voterChangeRestartsTheRound() throws {
         var replica = try leader(1, 2, 3)
-        let asked = confirmationRequests(replica.step(.read(token(1))))
+        let pendingRequests = confirmationRequests(replica.step(.read(token(1))))
         let change = VoterChange.remove(id: 2, directory: nil)
         let effects = try replica.node.changeVoters(change, now: replica.now).effects
-        #expect(!(try confirm(asked[2], &replica)).contains(.readConfirmed(token(1))))
+        #expect(!(try confirm(pendingRequests[2], &replica)).contains(.readConfirmed(token(1))))
         let again = confirmationRequests(effects)
         #expect(again.keys.sorted() == [3])
         #expect(try confirm(again[3], &replica).contains(.readConfirmed(token(1))))

@@ -89,11 +89,11 @@ extension SafetyChecker {
         // A process that was paused learns the time with its next step.
         guard replica.lastStep == now else { return }
         let needed = voters.majority - (voters.isVoter(replica.key) ? 1 : 0)
-        let heard = voters.voters.filter { $0.id != replica.id }
+        let lastContacts = voters.voters.filter { $0.id != replica.id }
             .map { max(contacts[replica.id]?[$0.key] ?? .zero, leader.since, record.votersSince) }
             .sorted(by: >)
-        if needed > 0, heard.count >= needed,
-            now > heard[needed - 1] + config.checkQuorumTimeout
+        if needed > 0, lastContacts.count >= needed,
+            now > lastContacts[needed - 1] + config.checkQuorumTimeout
         {
             fail("R13: \(replica.id) leads without a majority")
         }
@@ -122,7 +122,7 @@ extension SafetyChecker {
         guard let entry = leader.disk.entry(at: last) else { return }
         let holders = voters.voters.count { voter in
             // What a lost disk held counts until its replica fetches again.
-            [all.first { $0.key == voter.key }?.disk, graveyard[voter.key]].contains { disk in
+            [all.first { $0.key == voter.key }?.disk, removedDisks[voter.key]].contains { disk in
                 guard let disk else { return false }
                 if let snapshot = disk.snapshots.last?.id, snapshot.endOffset >= highWatermark {
                     return true

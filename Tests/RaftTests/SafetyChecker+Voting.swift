@@ -76,7 +76,8 @@ extension SafetyChecker {
     private mutating func checkIntegrity(
         _ request: VoteRequest, of voter: SimulatedReplica, _ all: [SimulatedReplica]
     ) {
-        guard graveyard[voter.key] != nil, let node = voter.node, node.election.integrity != .known,
+        guard removedDisks[voter.key] != nil, let node = voter.node,
+            node.election.integrity != .known,
             let voters = node.voterSet
         else { return }
         let withPast = all.count {
@@ -143,7 +144,7 @@ extension SafetyChecker {
 
     /// Forgets the acknowledgements and votes of a replica whose disk was wiped.
     mutating func forget(_ replica: SimulatedReplica) {
-        graveyard[replica.key] = replica.disk
+        removedDisks[replica.key] = replica.disk
         epochsShown[replica.key] = nil
         votes = votes.filter { $0.key.voter != replica.key }
     }

@@ -7,7 +7,7 @@ struct SafetyChecker {
     let config: RaftConfig
     /// Whether to ignore forbidden steps, and report only their consequences.
     var checksConsequencesOnly = false
-    private static let harm = [
+    private static let consequencePrefixes = [
         "R1:", "R5:", "R6:", "R7:", "R10:", "R20:", "R22:", "read:", "halt:",
     ]
     /// The records known to be committed, in order, and the state after each of them.
@@ -21,7 +21,7 @@ struct SafetyChecker {
     /// Every voter set that a leader wrote, since any of them may still take effect.
     var proposedVoters: [(offset: Int, voters: VoterSet)] = []
     /// The last contents of removed disks, whose records were acknowledged.
-    var graveyard: [ReplicaKey: ReplicaStorage] = [:]
+    var removedDisks: [ReplicaKey: ReplicaStorage] = [:]
     var epochsLed = 0
     var snapshotsLoaded = 0
     var snapshotsTaken = 0
@@ -77,7 +77,10 @@ struct SafetyChecker {
     }
 
     mutating func fail(_ text: String) {
-        guard !checksConsequencesOnly || Self.harm.contains(where: { text.hasPrefix($0) }) else {
+        guard
+            !checksConsequencesOnly
+                || Self.consequencePrefixes.contains(where: { text.hasPrefix($0) })
+        else {
             return
         }
         violations.append(text)
@@ -101,7 +104,7 @@ struct SafetyChecker {
 
     // MARK: - Logs and state machines
 
-    mutating func note(_ event: ReplicaEvent, of replica: SimulatedReplica) {
+    mutating func observe(_ event: ReplicaEvent, of replica: SimulatedReplica) {
         let id = replica.id
         switch event {
         case .appended(let offset, let entry, let previousEpoch):
@@ -128,9 +131,9 @@ struct SafetyChecker {
             startedLeading(epoch, replica)
         case .stoppedLeading(let epoch):
             led[run(of: replica), default: Leadership()].over = epoch
-        case .confirmedRead(let token, let answer):
-            confirmedRead(ClientCall(run: run(of: replica), token: token), answer)
-        case .answeredClient(let token):
+        case .confirmedRead(let token, let readOffset):
+            confirmedRead(ClientCall(run: run(of: replica), token: token), readOffset)
+        case .respondedToClient(let token):
             let call = ClientCall(run: run(of: replica), token: token)
             if openCalls.remove(call) == nil { fail("\(id) responds to \(token) twice") }
         case .broke(let text):
@@ -224,11 +227,11 @@ struct SafetyChecker {
         if isRead { reads[call] = committed.count }
     }
 
-    private mutating func confirmedRead(_ call: ClientCall, _ answer: Offset) {
+    private mutating func confirmedRead(_ call: ClientCall, _ readOffset: Offset) {
         readsConfirmed += 1
         guard let needed = reads[call] else { return }
-        if answer < Offset(Int64(needed)) {
-            fail("read: \(call.run.replica.id) returns stale offset \(answer), below \(needed)")
+        if readOffset < Offset(Int64(needed)) {
+            fail("read: \(call.run.replica.id) returns stale offset \(readOffset), below \(needed)")
         }
     }
 

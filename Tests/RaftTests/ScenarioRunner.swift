@@ -29,7 +29,7 @@ import Raft
 final class ScenarioRunner {
     private var replicas: [NodeID: SimulatedReplica] = [:]
     private var packets: [Packet] = []
-    private var cut: Set<NodeID> = []
+    private var isolated: Set<NodeID> = []
     private var now = MonotonicTime.zero
     private var lastPayload: UInt64 = 0
     private var output: [String] = []
@@ -111,8 +111,8 @@ final class ScenarioRunner {
         case ("power-off", let replica?):
             replica.losePower(survivors: 0, electionSurvives: false)
         case ("start", let replica?): start(replica)
-        case ("cut", _): cut.formUnion(named)
-        case ("heal", _): cut = []
+        case ("cut", _): isolated.formUnion(named)
+        case ("heal", _): isolated = []
         case ("status", _): for id in named.isEmpty ? ids : named { describe(id) }
         case ("log", _): for id in named.isEmpty ? ids : named { describeLog(id) }
         case ("voters", _):
@@ -200,7 +200,7 @@ final class ScenarioRunner {
             }
         act(leader) {
             if let error = $0.change(change, now: self.now) {
-                self.output.append("refused: \(Describe.refusal(error))")
+                self.output.append("refused: \(Describe.rejection(error))")
             }
         }
     }
@@ -224,7 +224,7 @@ final class ScenarioRunner {
         isQuiet = false
     }
 
-    private func say(_ packet: Packet, _ outcome: String = "") {
+    private func printPacket(_ packet: Packet, _ outcome: String = "") {
         if !isQuiet { output.append(outcome + Describe.packet(packet)) }
     }
 
@@ -281,7 +281,7 @@ final class ScenarioRunner {
         for packet in chosen {
             switch outcome {
             case "drop":
-                say(packet, "lost ")
+                printPacket(packet, "lost ")
             case "fail":
                 fail(packet)
             case "repeat":
@@ -294,15 +294,15 @@ final class ScenarioRunner {
     }
 
     private func arrive(_ packet: Packet) {
-        guard !cut.contains(packet.from), !cut.contains(packet.to) else {
-            say(packet, "lost ")
+        guard !isolated.contains(packet.from), !isolated.contains(packet.to) else {
+            printPacket(packet, "lost ")
             return
         }
         guard let replica = replicas[packet.to], replica.isUp else {
             fail(packet)
             return
         }
-        say(packet)
+        printPacket(packet)
         replica.receive(packet, now: now)
         report(replica)
     }
@@ -311,7 +311,7 @@ final class ScenarioRunner {
         guard case .request(_, let id) = packet.content, let sender = replicas[packet.from] else {
             return
         }
-        say(packet, "refused ")
+        printPacket(packet, "refused ")
         var failure = packet
         (failure.from, failure.to) = (packet.to, packet.from)
         failure.content = .failure(id)

@@ -10,7 +10,7 @@ extension SimulatedReplica {
         case .send(let request, let peer, let id):
             post(.request(request, id), to: peer, run: run)
         case .respond(let token, let response):
-            answer(token, response, .none)
+            respond(token, response, .none)
         case .respondToFetch(let token, let fetch):
             respondToFetch(token, fetch)
         case .respondToFetchSnapshot(let token, let id, let position, let maxBytes):
@@ -25,16 +25,18 @@ extension SimulatedReplica {
         case .discardSnapshotDownload:
             download = nil
         case .startedLeading(let epoch):
-            note(.startedLeading(epoch))
+            recordEvent(.startedLeading(epoch))
         case .stoppedLeading(let epoch):
-            note(.stoppedLeading(epoch))
+            recordEvent(.stoppedLeading(epoch))
         case .readConfirmed(let token):
-            note(.confirmedRead(token, answer: leading?.highWatermark ?? 0))
-            note(.answeredClient(token))
+            recordEvent(.confirmedRead(token, answer: leading?.highWatermark ?? 0))
+            recordEvent(.respondedToClient(token))
         case .readRefused(let token), .transferred(let token, _):
-            note(.answeredClient(token))
+            recordEvent(.respondedToClient(token))
         case .votersChanged(let voters):
-            if voters != node?.voters.current { note(.broke("R15: notified of wrong voters")) }
+            if voters != node?.voters.current {
+                recordEvent(.broke("R15: notified of wrong voters"))
+            }
         case .recovered:
             checkpointAcknowledged()
         case .leaderChanged, .halt:
@@ -49,7 +51,7 @@ extension SimulatedReplica {
                 Entry(epoch: change.epoch, payload: nextNumber(), batchBase: change.offset),
                 at: change.offset)
         case .appendVoters(let voters, let offset, let epoch):
-            note(.proposedVoters(voters, offset: offset, voterContext(at: offset, epoch)))
+            recordEvent(.proposedVoters(voters, offset: offset, voterContext(at: offset, epoch)))
             append(
                 Entry(epoch: epoch, payload: nextNumber(), batchBase: offset, voters: voters),
                 at: offset)
@@ -63,16 +65,16 @@ extension SimulatedReplica {
             guard case .entries(let entries) = payload else { return }
             for entry in entries { append(entry, at: Offset(Int64(disk.endOffset))) }
         case .truncateLog(let offset):
-            note(.truncated(wasLeading: leading != nil))
+            recordEvent(.truncated(wasLeading: leading != nil))
             disk.truncate(to: Int(offset.rawValue))
             checkpointAcknowledged()
         case .resetLog(let id):
-            note(.truncated(wasLeading: leading != nil))
-            note(.movedStart(id))
+            recordEvent(.truncated(wasLeading: leading != nil))
+            recordEvent(.movedStart(id))
             disk.reset(to: id)
             (logStart, knowsEpochBeforeStart) = (disk.startOffset, true)
         case .advanceLogStart(let id):
-            note(.movedStart(id))
+            recordEvent(.movedStart(id))
             disk.removePrefix(to: id)
             (logStart, knowsEpochBeforeStart) = (Int(id.endOffset.rawValue), true)
         case .loadSnapshot(let id):
@@ -102,7 +104,7 @@ extension SimulatedReplica {
         var entries: [Entry] = []
         var offset = Int(answer.from.rawValue)
         guard !readFails() else {
-            self.answer(
+            self.respond(
                 token,
                 .fetch(
                     FetchResponse(
@@ -110,7 +112,7 @@ extension SimulatedReplica {
             return
         }
         guard offset >= logStart else {
-            note(.broke("R21: serves a fetch at \(offset), below the log start offset"))
+            recordEvent(.broke("R21: serves a fetch at \(offset), below the log start offset"))
             return
         }
         while offset < Int(answer.below.rawValue), let entry = disk.entry(at: offset) {
@@ -130,7 +132,7 @@ extension SimulatedReplica {
         }
         let outcome = FetchResponse.Outcome.records(
             spans, highWatermark: answer.highWatermark, logStartOffset: answer.logStartOffset)
-        self.answer(
+        self.respond(
             token,
             .fetch(FetchResponse(epoch: answer.epoch, leader: answer.leader, outcome: outcome)),
             .entries(entries))
@@ -155,7 +157,7 @@ extension SimulatedReplica {
         } else {
             outcome = .notFound
         }
-        answer(
+        respond(
             token,
             .fetchSnapshot(
                 FetchSnapshotResponse(
@@ -167,7 +169,7 @@ extension SimulatedReplica {
         of id: SnapshotID, at position: Int64, isLast: Bool, _ payload: Packet.Payload
     ) {
         guard case .piece(let snapshot, let count) = payload, snapshot.id == id else {
-            note(.broke("R21: appends a chunk of \(id) that it did not receive"))
+            recordEvent(.broke("R21: appends a chunk of \(id) that it did not receive"))
             return
         }
         var current =
@@ -177,7 +179,7 @@ extension SimulatedReplica {
             current.isTorn = true
         } else if current.snapshot.file != snapshot.file {
             // The chunks are from two replicas' copies of one snapshot, which no checksum would detect.
-            note(.broke("R21: mixes the chunks of two files of \(id)"))
+            recordEvent(.broke("R21: mixes the chunks of two files of \(id)"))
         }
         current.end = position + count
         download = current

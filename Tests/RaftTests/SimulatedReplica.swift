@@ -37,7 +37,7 @@ final class SimulatedReplica {
     private(set) var events: [ReplicaEvent] = []
     /// Pending writes of the election state.
     private(set) var electionWrites: [(state: ElectionState, write: UInt64)] = []
-    private(set) var answers: [RequestToken: PendingResponse] = [:]
+    private(set) var pendingResponses: [RequestToken: PendingResponse] = [:]
     private(set) var effectsOfLastStep: [RaftEffect] = []
     private(set) var lastStep = MonotonicTime.zero
     /// The leader's state when it last changed the voters: it may have resigned in the same step.
@@ -135,7 +135,7 @@ final class SimulatedReplica {
     func kill() {
         node = nil
         outbox = []
-        answers = [:]
+        pendingResponses = [:]
         electionWrites = []
         snapshotWrites = []
         download = nil
@@ -203,7 +203,7 @@ final class SimulatedReplica {
         switch packet.content {
         case .request(let request, let id):
             let token = newToken()
-            answers[token] = PendingResponse(to: packet.from, run: packet.run, id: id)
+            pendingResponses[token] = PendingResponse(to: packet.from, run: packet.run, id: id)
             step(.request(request, token: token), now: now)
         case .response(let response, let id, let payload):
             guard packet.run == run else { return }
@@ -285,7 +285,7 @@ final class SimulatedReplica {
 
     // MARK: - Effects
 
-    func note(_ event: ReplicaEvent) {
+    func recordEvent(_ event: ReplicaEvent) {
         events.append(event)
     }
 
@@ -306,10 +306,10 @@ final class SimulatedReplica {
 
     func append(_ entry: Entry, at offset: Offset) {
         guard Int(offset.rawValue) == disk.endOffset else {
-            note(.broke("appends at \(offset) to a log that ends at \(disk.endOffset)"))
+            recordEvent(.broke("appends at \(offset) to a log that ends at \(disk.endOffset)"))
             return
         }
-        note(.appended(offset, entry, previousEpoch: offset > 0 ? disk.lastEpoch : nil))
+        recordEvent(.appended(offset, entry, previousEpoch: offset > 0 ? disk.lastEpoch : nil))
         disk.append(entry)
     }
 
@@ -317,13 +317,13 @@ final class SimulatedReplica {
         outbox.append(Packet(from: id, to: peer, run: run, content: content))
     }
 
-    func answer(_ token: RequestToken, _ response: RaftResponse, _ payload: Packet.Payload) {
-        guard let pending = answers.removeValue(forKey: token) else { return }
+    func respond(_ token: RequestToken, _ response: RaftResponse, _ payload: Packet.Payload) {
+        guard let pending = pendingResponses.removeValue(forKey: token) else { return }
         post(.response(response, pending.id, payload: payload), to: pending.to, run: pending.run)
     }
 
     func refuse(_ token: RequestToken) {
-        guard let pending = answers.removeValue(forKey: token) else { return }
+        guard let pending = pendingResponses.removeValue(forKey: token) else { return }
         post(.failure(pending.id), to: pending.to, run: pending.run)
     }
 
@@ -335,25 +335,26 @@ final class SimulatedReplica {
         let from = Int(committed.rawValue)
         let end = Int(offset.rawValue)
         guard from >= disk.startOffset, from <= end, end <= disk.endOffset else {
-            note(.broke("R21: commits \(end), has applied \(from), log from \(disk.startOffset)"))
+            recordEvent(
+                .broke("R21: commits \(end), has applied \(from), log from \(disk.startOffset)"))
             return
         }
         let entries = Array(
             disk.entries[(from - disk.startOffset)..<(end - disk.startOffset)])
         for entry in entries { state = entry.applied(to: state) }
         committed = offset
-        note(
+        recordEvent(
             .applied(
                 from: from, entries: entries, state: state, epoch: node?.election.epoch ?? 0))
     }
 
     func load(_ id: SnapshotID) {
         guard let snapshot = disk.snapshot(id) else {
-            note(.broke("R21: must load the missing snapshot \(id)"))
+            recordEvent(.broke("R21: must load the missing snapshot \(id)"))
             return
         }
         state = snapshot.state
         committed = id.endOffset
-        note(.loaded(snapshot))
+        recordEvent(.loaded(snapshot))
     }
 }

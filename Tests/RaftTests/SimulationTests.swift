@@ -35,7 +35,7 @@ struct SimulationTests {
     }
 
     /// Faults must not be so heavy that nothing ever happens.
-    @Test func simulationGetsEverythingDone() {
+    @Test func simulationExercisesEveryOperation() {
         var epochs = 0
         var records = 0
         var loaded = 0

@@ -19,17 +19,17 @@ extension Simulator {
             return
         }
         switch Int.random(in: 0..<9, using: &generator) {
-        case 0, 1: cut(around: victim.id, both: true)
-        case 2: cut(around: victim.id, both: false)
-        case 3: cutInTwo()
+        case 0, 1: isolate(around: victim.id, both: true)
+        case 2: isolate(around: victim.id, both: false)
+        case 3: splitNetwork()
         case 4:
-            note("pause \(victim.id)")
+            logEvent("pause \(victim.id)")
             pausedUntil[victim.id] =
                 now + .milliseconds(Int.random(in: 100...6_000, using: &generator))
         case 5: crash(victim, losingPower: false)
         case 6: crash(victim, losingPower: true)
         case 7:
-            note("crash soon \(victim.id)")
+            logEvent("crash soon \(victim.id)")
             victim.effectsUntilCrash = Int.random(in: 0...3, using: &generator)
         default:
             if chance(0.2) {
@@ -37,18 +37,18 @@ extension Simulator {
                     if let replica = replicas[id] { crash(replica, losingPower: true) }
                 }
             } else {
-                note("resign \(victim.id)")
+                logEvent("resign \(victim.id)")
                 victim.step(.resign, now: now)
                 carryOut(victim.id)
             }
         }
     }
 
-    private func cut(around id: NodeID, both: Bool) {
-        let outward = Set(ids.filter { $0 != id }.map { Link(from: id, to: $0) })
-        let inward = Set(ids.filter { $0 != id }.map { Link(from: $0, to: id) })
-        let links = both ? outward.union(inward) : chance(0.5) ? outward : inward
-        addCut(links)
+    private func isolate(around id: NodeID, both: Bool) {
+        let outbound = Set(ids.filter { $0 != id }.map { Link(from: id, to: $0) })
+        let inbound = Set(ids.filter { $0 != id }.map { Link(from: $0, to: id) })
+        let links = both ? outbound.union(inbound) : chance(0.5) ? outbound : inbound
+        addPartition(links)
         guard chance(0.5) else { return }
         // The connections of a process that died break on both sides.
         for peer in ids where peer != id {
@@ -57,9 +57,9 @@ extension Simulator {
         }
     }
 
-    private func cutInTwo() {
+    private func splitNetwork() {
         let side = Set(ids.filter { _ in chance(0.5) })
-        addCut(
+        addPartition(
             Set(
                 ids.flatMap { from in
                     ids.filter { side.contains($0) != side.contains(from) }
@@ -67,18 +67,18 @@ extension Simulator {
                 }))
     }
 
-    private func addCut(_ links: Set<Link>) {
-        lastCut += 1
-        note("partition \(lastCut) \(links.count)")
-        cuts[lastCut] = links
+    private func addPartition(_ links: Set<Link>) {
+        lastPartition += 1
+        logEvent("partition \(lastPartition) \(links.count)")
+        networkPartitions[lastPartition] = links
         schedule(
-            .endCut(lastCut),
+            .healPartition(lastPartition),
             after: .milliseconds(Int.random(in: 100...8_000, using: &generator)))
     }
 
     private func crash(_ replica: SimulatedReplica, losingPower: Bool) {
         guard replica.isUp else { return }
-        note("crash \(replica.id) \(losingPower)")
+        logEvent("crash \(replica.id) \(losingPower)")
         if losingPower {
             let unsynced = replica.disk.endOffset - replica.disk.durableEnd
             replica.losePower(
@@ -108,9 +108,9 @@ extension Simulator {
     /// Puts an empty disk in the place of the replica's, if enough voters keep theirs.
     private func wipe(_ replica: SimulatedReplica) {
         guard possibleVoters.allSatisfy({ survives($0, without: replica.id) }) else { return }
-        note("wipe \(replica.id)")
+        logEvent("wipe \(replica.id)")
         replica.kill()
-        checker.graveyard[replica.key] = replica.disk
+        checker.removedDisks[replica.key] = replica.disk
         replica.disk = ReplicaStorage(
             directory: .random(using: &generator), bootstrapVoters: nil)
         scheduleRestart(replica)
@@ -124,7 +124,7 @@ extension Simulator {
         guard replica.config.isDurable, replica.disk.bootstrapVoters?.count != 1,
             possibleVoters.allSatisfy({ survives($0, without: replica.id) })
         else { return }
-        note("format \(replica.id)")
+        logEvent("format \(replica.id)")
         replica.kill()
         checker.forget(replica)
         replica.disk = ReplicaStorage(
@@ -142,9 +142,9 @@ extension Simulator {
             possibleVoters.allSatisfy({ survives($0, without: replica.id) })
         else { return }
         let end = replica.disk.endOffset
-        note("lose the tail of \(replica.id), which ends at \(end)")
+        logEvent("lose the tail of \(replica.id), which ends at \(end)")
         replica.kill()
-        checker.graveyard[replica.key] = replica.disk
+        checker.removedDisks[replica.key] = replica.disk
         replica.disk.loseTail(from: end - Int.random(in: 1...20, using: &generator))
         scheduleRestart(replica)
     }

@@ -13,7 +13,7 @@ extension Simulator {
     func propose() {
         for replica in leading {
             if replica.propose(count: Int.random(in: 1...3, using: &generator), now: now) {
-                note("proposed to \(replica.id)")
+                logEvent("proposed to \(replica.id)")
                 carryOut(replica.id)
             }
         }
@@ -29,16 +29,16 @@ extension Simulator {
         // A second change at once has to be refused.
         for _ in 0..<(chance(0.3) ? 2 : 1) {
             guard let (change, result) = pickChange(of: voters), survives(result) else { continue }
-            note("\(change) on \(leader.id)")
+            logEvent("\(change) on \(leader.id)")
             let error = leader.change(change, now: now)
-            if let error { note("refused: \(error)") }
+            if let error { logEvent("refused: \(error)") }
             carryOut(leader.id)
         }
     }
 
     private func pickChange(of voters: VoterSet) -> (VoterChange, VoterSet)? {
-        let strangers = controllers.compactMap { replicas[$0] }.filter { !voters.isVoter($0.key) }
-        if voters.count < 5, chance(0.6), let joining = strangers.randomElement(using: &generator) {
+        let nonVoters = controllers.compactMap { replicas[$0] }.filter { !voters.isVoter($0.key) }
+        if voters.count < 5, chance(0.6), let joining = nonVoters.randomElement(using: &generator) {
             if let old = voters[joining.id] {
                 return voters.removing(old.id).map {
                     (.remove(id: old.id, directory: old.directory), $0)
@@ -69,7 +69,7 @@ extension Simulator {
             replica.beginSnapshot(
                 size: Int64.random(in: 1...plan.snapshotSize, using: &generator))
         else { return }
-        note("takes a snapshot \(replica.id)")
+        logEvent("takes a snapshot \(replica.id)")
         carryOut(replica.id)
     }
 
@@ -84,11 +84,11 @@ extension Simulator {
         let isRead = chance(0.8)
         checker.began(token, isRead: isRead, on: replica)
         if isRead {
-            note("read on \(replica.id)")
+            logEvent("read on \(replica.id)")
             replica.step(.read(token), now: now)
         } else {
             let target = chance(0.5) ? nil : controllers.randomElement(using: &generator)
-            note("transfer from \(replica.id) to \(target.map { "\($0)" } ?? "any")")
+            logEvent("transfer from \(replica.id) to \(target.map { "\($0)" } ?? "any")")
             replica.step(.transfer(to: target, token), now: now)
         }
         carryOut(replica.id)
@@ -97,9 +97,9 @@ extension Simulator {
     // MARK: - Healing
 
     func heal() {
-        note("heal")
+        logEvent("heal")
         isFaulty = false
-        cuts = [:]
+        networkPartitions = [:]
         pausedUntil = [:]
         for id in ids { replicas[id]?.effectsUntilCrash = nil }
         for id in ids { start(id) }
@@ -124,7 +124,7 @@ extension Simulator {
                 self.read()
                 return "the read is not confirmed"
             }
-            if let refusal = self.update(moved) { return refusal }
+            if let rejection = self.update(moved) { return rejection }
             if self.checker.committed.count <= before + 1 { return "nothing new is committed" }
             return self.disagreement
         }
@@ -142,9 +142,9 @@ extension Simulator {
     private func update(_ voter: Voter) -> String? {
         guard let leader = leading.first else { return "there is no leader" }
         if leader.disk.votersInForce?[voter.id] == voter { return nil }
-        let refusal = leader.change(.update(voter), now: now)
+        let rejection = leader.change(.update(voter), now: now)
         carryOut(leader.id)
-        return "voters do not change: \(refusal.map { "\($0)" } ?? "lost")"
+        return "voters do not change: \(rejection.map { "\($0)" } ?? "lost")"
     }
 
     private func wait(seconds: Int, for problem: () -> String?) {

@@ -18,7 +18,7 @@ final class Simulator {
         case callLeader
         case fault
         case start(NodeID)
-        case endCut(Int)
+        case healPartition(Int)
     }
 
     struct Link: Hashable {
@@ -26,8 +26,8 @@ final class Simulator {
         var to: NodeID
     }
 
-    private struct Asked: Hashable {
-        var asking: NodeID
+    private struct RequestKey: Hashable {
+        var sender: NodeID
         var run: Int
         var id: RequestID
     }
@@ -44,16 +44,16 @@ final class Simulator {
     let ids: [NodeID]
     let controllers: [NodeID]
     /// The one-way links that each network partition blocks.
-    var cuts: [Int: Set<Link>] = [:]
-    var lastCut = 0
+    var networkPartitions: [Int: Set<Link>] = [:]
+    var lastPartition = 0
     var pausedUntil: [NodeID: MonotonicTime] = [:]
     /// The replicas whose disks are being reformatted, and until when.
     var formattingUntil: [NodeID: MonotonicTime] = [:]
     /// Replicas that are down and will restart.
     var starting: Set<NodeID> = []
-    private var flushesUnderWay: Set<NodeID> = []
-    private var snapshotWritesUnderWay: Set<NodeID> = []
-    private var requests: [Asked: RaftRequest] = [:]
+    private var flushesInFlight: Set<NodeID> = []
+    private var snapshotWritesInFlight: Set<NodeID> = []
+    private var requests: [RequestKey: RaftRequest] = [:]
     var isFaulty = true
     var log: ((String) -> Void)?
 
@@ -69,10 +69,10 @@ final class Simulator {
         self.controllers = controllers
         ids = controllers + (0..<plan.observerCount).map { NodeID(Int32(101 + $0)) }
         let directories = ids.map { _ in DirectoryID.random(using: &generator) }
-        let founders = zip(ids, directories).prefix(plan.voterCount).map {
+        let initialVoters = zip(ids, directories).prefix(plan.voterCount).map {
             Simulator.voter($0, $1)
         }
-        guard let voters = VoterSet(founders) else { preconditionFailure("no voters") }
+        guard let voters = VoterSet(initialVoters) else { preconditionFailure("no voters") }
         checker = SafetyChecker(voters: voters, config: config)
         self.generator = generator
         var lastNumber: UInt64 = 0
@@ -122,7 +122,7 @@ final class Simulator {
             if steps > 500_000 { checker.fail("R24: too many steps") }
             if let deadline, deadline.time < event {
                 now = max(now, deadline.time)
-                note("timer \(deadline.id)")
+                logEvent("timer \(deadline.id)")
                 replicas[deadline.id]?.step(.timePassed, now: now)
                 carryOut(deadline.id)
             } else if let next = queue.popFirst() {
@@ -155,21 +155,21 @@ final class Simulator {
         case .electionWrites(let id, let run):
             if postponed(id, scheduled) { return }
             guard replicas[id]?.run == run else { return }
-            note("persisted \(id)")
+            logEvent("persisted \(id)")
             replicas[id]?.completeElectionWrites(now: now)
             carryOut(id)
         case .flush(let id, let end, let truncations, let run):
             if postponed(id, scheduled) { return }
             guard replicas[id]?.run == run else { return }
-            flushesUnderWay.remove(id)
-            note("flushed \(id) \(end)")
+            flushesInFlight.remove(id)
+            logEvent("flushed \(id) \(end)")
             replicas[id]?.completeFlush(end: end, truncations: truncations, run: run, now: now)
             carryOut(id)
         case .snapshotWrite(let id, let run):
             if postponed(id, scheduled) { return }
             guard replicas[id]?.run == run else { return }
-            snapshotWritesUnderWay.remove(id)
-            note("snapshot \(id)")
+            snapshotWritesInFlight.remove(id)
+            logEvent("snapshot \(id)")
             replicas[id]?.completeSnapshotWrite(
                 fails: isFaulty && chance(plan.badFileRate),
                 crashes: isFaulty && chance(plan.badFileRate / 2), now: now)
@@ -182,8 +182,8 @@ final class Simulator {
             interfere(scheduled.event)
         case .start(let id):
             start(id)
-        case .endCut(let cut):
-            cuts[cut] = nil
+        case .healPartition(let partition):
+            networkPartitions[partition] = nil
         }
     }
 
@@ -218,11 +218,11 @@ final class Simulator {
     func start(_ id: NodeID) {
         guard let replica = replicas[id], !replica.isUp, formattingUntil[id] ?? .zero <= now
         else { return }
-        note("start \(id)")
+        logEvent("start \(id)")
         starting.remove(id)
         replica.start(seed: generator.next(), now: now)
-        flushesUnderWay.remove(id)
-        snapshotWritesUnderWay.remove(id)
+        flushesInFlight.remove(id)
+        snapshotWritesInFlight.remove(id)
         carryOut(id)
     }
 
@@ -230,18 +230,18 @@ final class Simulator {
         guard let replica = replicas[packet.to], replica.isUp else {
             // The connection is refused, as by a machine whose process is gone.
             if case .request(_, let id) = packet.content, chance(0.7) {
-                var refusal = packet
-                (refusal.from, refusal.to) = (packet.to, packet.from)
-                refusal.content = .failure(id)
-                schedule(.arrive(refusal), after: .microseconds(300))
-                refusal.content = .connectionLost
-                schedule(.arrive(refusal), after: .microseconds(300))
+                var rejection = packet
+                (rejection.from, rejection.to) = (packet.to, packet.from)
+                rejection.content = .failure(id)
+                schedule(.arrive(rejection), after: .microseconds(300))
+                rejection.content = .connectionLost
+                schedule(.arrive(rejection), after: .microseconds(300))
             }
             return
         }
-        note("\(Describe.packet(packet))")
+        logEvent("\(Describe.packet(packet))")
         if case .request(let request, let id) = packet.content {
-            requests[Asked(asking: packet.from, run: packet.run, id: id)] = request
+            requests[RequestKey(sender: packet.from, run: packet.run, id: id)] = request
             let epoch = replica.node?.election.epoch
             switch request {
             case .fetch(let fetch) where fetch.epoch == epoch:
@@ -259,11 +259,11 @@ final class Simulator {
     /// Sends the replica's messages, schedules its disk work, and checks it.
     func carryOut(_ id: NodeID) {
         guard let replica = replicas[id] else { return }
-        for event in replica.takeEvents() { checker.note(event, of: replica) }
+        for event in replica.takeEvents() { checker.observe(event, of: replica) }
         for packet in replica.takeOutbox() {
             checker.sent(packet, by: replica)
             if case .response(let response, let id, _) = packet.content,
-                let request = requests[Asked(asking: packet.to, run: packet.run, id: id)]
+                let request = requests[RequestKey(sender: packet.to, run: packet.run, id: id)]
             {
                 switch (request, response) {
                 case (.vote(let request), .vote(let response)):
@@ -281,14 +281,14 @@ final class Simulator {
             schedule(.electionWrites(id, run: replica.run), after: diskDelay())
         }
         if let log = replica.node?.log, log.durableEnd < log.endOffset,
-            flushesUnderWay.insert(id).inserted
+            flushesInFlight.insert(id).inserted
         {
             schedule(
                 .flush(
                     id, end: log.endOffset, truncations: log.truncations, run: replica.run),
                 after: diskDelay())
         }
-        if !replica.snapshotWrites.isEmpty, snapshotWritesUnderWay.insert(id).inserted {
+        if !replica.snapshotWrites.isEmpty, snapshotWritesInFlight.insert(id).inserted {
             schedule(.snapshotWrite(id, run: replica.run), after: diskDelay())
         }
         if !replica.isUp { scheduleRestart(replica) }
@@ -300,10 +300,10 @@ final class Simulator {
         var packet = packet
         // A bootstrap server is only an address.
         if packet.to.rawValue < 0 { packet.to = NodeID(-packet.to.rawValue - 1) }
-        let isCut = cuts.values.contains {
+        let isBlocked = networkPartitions.values.contains {
             $0.contains(Link(from: packet.from, to: packet.to))
         }
-        guard !isCut, !(isFaulty && chance(plan.dropRate)) else { return }
+        guard !isBlocked, !(isFaulty && chance(plan.dropRate)) else { return }
         schedule(.arrive(packet), after: networkDelay())
         if isFaulty, chance(plan.repeatRate) { schedule(.arrive(packet), after: networkDelay()) }
     }
@@ -335,7 +335,7 @@ final class Simulator {
         return .microseconds(Int.random(in: 100...8_000, using: &generator))
     }
 
-    func note(_ text: @autoclosure () -> String) {
+    func logEvent(_ text: @autoclosure () -> String) {
         trace.add(UInt64(bitPattern: now.nanoseconds))
         guard let log else { return }
         log("\(now) \(text())")

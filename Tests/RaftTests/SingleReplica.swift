@@ -86,13 +86,13 @@ struct SingleReplica {
         var last: [RaftEffect] = []
         for _ in 0..<10 {
             if case .leader = node.role { return all }
-            let asked = last
+            let previous = last
             last = []
-            for case .send(.vote(let request), _, let id) in asked {
+            for case .send(.vote(let request), _, let id) in previous {
                 let granted = VoteResponse(epoch: request.epoch, leader: nil, isGranted: true)
                 last += step(.response(.vote(granted), to: id))
             }
-            if asked.isEmpty {
+            if previous.isEmpty {
                 now = max(now, node.nextDeadline)
                 last = step(.timePassed)
             }

@@ -95,7 +95,7 @@ struct SnapshotTests {
         #expect(response.outcome == .notFound)
     }
 
-    @Test func voterThatFetchesASnapshotKeepsTheLeaderInOffice() throws {
+    @Test func snapshotFetchesCountForCheckQuorum() throws {
         var replica = try leader()
         for _ in 0..<4 {
             replica.pass(.seconds(1))
@@ -182,7 +182,7 @@ struct SnapshotTests {
         #expect(effects.contains(.resetLog(to: wanted)))
     }
 
-    @Test func anotherSnapshotOrLeaderStartsAgain() throws {
+    @Test func anotherSnapshotOrLeaderRestartsTheDownload() throws {
         var (replica, effects) = try downloader()
         effects = try replica.respond(
             effects, snapshot: .chunk(position: 0, count: 40, size: 100))
@@ -224,7 +224,7 @@ struct SnapshotTests {
         #expect(position(effects) == 0)
     }
 
-    @Test func snapshotOfWhatIsKnownIsIgnored() throws {
+    @Test func snapshotOfKnownRecordsIsIgnored() throws {
         var replica = SingleReplica(
             Replica.key(2), voters: try Replica.set(1, 2, 3), epoch: 3, leader: 1,
             log: try Replica.log(1, 1, 3))
@@ -296,11 +296,11 @@ struct SnapshotTests {
         #expect(Array(effects.prefix(2)) == [.loadSnapshot(id), .advanceHighWatermark(to: 2)])
         #expect(replica.node.log.endOffset == 3)
         // A log that starts where the snapshot ends learns its last epoch from it.
-        let cut = SingleReplica(
+        let truncated = SingleReplica(
             Replica.key(2), voters: try Replica.set(1, 2), epoch: 3, leader: 1,
             log: try Replica.log(2, from: 2), snapshot: id)
-        #expect(cut.node.log.epochBeforeStart == 1)
-        #expect(cut.node.log.endOffset == 3)
+        #expect(truncated.node.log.epochBeforeStart == 1)
+        #expect(truncated.node.log.endOffset == 3)
     }
 
     @Test func logStartMovesAcrossEpochs() throws {

@@ -24,16 +24,16 @@ struct TransferTests {
         replica.fetch(by: Replica.key(3), at: 1)
         let effects = replica.step(.transfer(to: 3, token))
         #expect(outcome(effects) == .handedOver(to: 3))
-        var told: [NodeID] = []
+        var notified: [NodeID] = []
         for case .send(.endQuorumEpoch(let request), let peer, _) in effects {
             #expect(request.preferredSuccessors == [3, 2])
-            told.append(peer)
+            notified.append(peer)
         }
-        #expect(told == [2, 3])
+        #expect(notified == [2, 3])
         #expect(effects.contains(.stoppedLeading(epoch: 1)))
     }
 
-    @Test func leaderWaitsForTheSuccessorAndTakesNothingMeanwhile() throws {
+    @Test func leaderRejectsProposalsWhileItWaitsForTheSuccessor() throws {
         var replica = try leader()
         #expect(outcome(replica.step(.transfer(to: 3, token))) == nil)
         #expect(throws: ProposeError.notLeader(nil, epoch: 1)) {
@@ -64,7 +64,7 @@ struct TransferTests {
         #expect(outcome(replica.step(.transfer(to: nil, token))) == .handedOver(to: 2))
     }
 
-    @Test func refusalsSayWhatIsWrong() throws {
+    @Test func rejectionsNameTheCause() throws {
         var replica = try leader()
         #expect(outcome(replica.step(.transfer(to: 9, token))) == .notVoter)
         var alone = SingleReplica(Replica.key(1), voters: try Replica.set(1))
@@ -92,7 +92,7 @@ struct TransferTests {
         let end = EndQuorumEpochRequest(leader: 1, epoch: 1, preferredSuccessors: [3, 2])
         let effects = replica.step(
             .request(.endQuorumEpoch(end), token: replica.newToken()))
-        let asked = effects.count { if case .send(.vote, _, _) = $0 { true } else { false } }
-        #expect(asked == 2)
+        let voteRequests = effects.count { if case .send(.vote, _, _) = $0 { true } else { false } }
+        #expect(voteRequests == 2)
     }
 }

@@ -35,7 +35,7 @@ struct VoterChangeTests {
         #expect(replica.node.isVoter)
     }
 
-    @Test func setThatTheLogHoldsIsNotWrittenAgain() throws {
+    @Test func voterSetAlreadyInTheLogIsNotRewritten() throws {
         var replica = SingleReplica(Replica.key(1), voters: try Replica.set(1))
         for case .appendVoters in replica.becomeLeader() { Issue.record("written again") }
     }
@@ -134,7 +134,7 @@ struct VoterChangeTests {
         _ = try change(.remove(id: 3, directory: nil), of: &replica)
     }
 
-    @Test func refusalsSayWhatIsWrong() throws {
+    @Test func rejectionsNameTheCause() throws {
         var replica = try leader(1, 2)
         #expect(throws: VoterChangeError.alreadyVoter(Replica.voter(2))) {
             try change(.add(Replica.voter(2, disk: 5)), of: &replica)
@@ -207,11 +207,11 @@ struct VoterChangeTests {
         let effects = replica.fetch(by: Replica.key(3), at: 2)
         #expect(replica.node.highWatermark == 2)
         #expect(effects.contains(.stoppedLeading(epoch: 1)))
-        let told = effects.compactMap { effect -> NodeID? in
+        let notified = effects.compactMap { effect -> NodeID? in
             guard case .send(.endQuorumEpoch, let peer, _) = effect else { return nil }
             return peer
         }
-        #expect(told == [2, 3])
+        #expect(notified == [2, 3])
         for _ in 0..<20 {
             replica.now = max(replica.now, replica.node.nextDeadline)
             for case .send(.vote, _, _) in replica.step(.timePassed) {
@@ -304,12 +304,12 @@ struct VoterChangeTests {
     @Test func voterWhoseSetIsOldAsksBootstrapServersToo() throws {
         var replica = SingleReplica(
             Replica.key(1), voters: try Replica.set(1, 8, 9), bootstrap: [-2])
-        var isAsked = false
-        for _ in 0..<10 where !isAsked {
+        var isContacted = false
+        for _ in 0..<10 where !isContacted {
             replica.now = max(replica.now, replica.node.nextDeadline)
-            isAsked = replica.step(.timePassed).sentFetch?.peer == -2
+            isContacted = replica.step(.timePassed).sentFetch?.peer == -2
         }
-        #expect(isAsked)
+        #expect(isContacted)
     }
 
     @Test func historyFollowsTheLog() throws {

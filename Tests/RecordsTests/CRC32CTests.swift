@@ -48,10 +48,10 @@ private func checksum(_ bytes: [UInt8]) -> UInt32 {
     var generator = SeededGenerator(seed: 2)
     let bytes = (0..<30_000).map { _ in UInt8.random(in: 0...255, using: &generator) }
     bytes.withUnsafeBytes { bytes in
-        for cut in [0, 1, 7, 800, 12_288, 29_999] {
-            let first = CRC32C.checksum(UnsafeRawBufferPointer(rebasing: bytes[..<cut]))
+        for splitPoint in [0, 1, 7, 800, 12_288, 29_999] {
+            let first = CRC32C.checksum(UnsafeRawBufferPointer(rebasing: bytes[..<splitPoint]))
             let whole = CRC32C.checksum(
-                UnsafeRawBufferPointer(rebasing: bytes[cut...]), continuing: first)
+                UnsafeRawBufferPointer(rebasing: bytes[splitPoint...]), continuing: first)
             #expect(whole == CRC32C.checksum(bytes))
         }
     }

@@ -37,7 +37,7 @@ private func applied(
     }
 }
 
-private func refusal(_ rules: BatchValidator, of buffer: ByteBuffer) -> RecordError? {
+private func rejection(_ rules: BatchValidator, of buffer: ByteBuffer) -> RecordError? {
     guard case .failure(let error) = applied(rules, to: buffer) else { return nil }
     return error
 }
@@ -126,14 +126,14 @@ private func refusal(_ rules: BatchValidator, of buffer: ByteBuffer) -> RecordEr
     let size = plain.readableBytes - 61
     let one = batch(codec)
     var rules = BatchValidator(maxBatchBytes: 1 << 20, maxDecompressedBytes: size)
-    #expect(refusal(rules, of: one) == nil)
+    #expect(rejection(rules, of: one) == nil)
     // The batches of a request share the limit.
     var two = one
     two.writeImmutableBuffer(one)
-    #expect(refusal(rules, of: two) == .decompressedTooLarge(limit: size))
+    #expect(rejection(rules, of: two) == .decompressedTooLarge(limit: size))
     rules.maxDecompressedBytes = size - 1
-    #expect(refusal(rules, of: one) == .decompressedTooLarge(limit: size - 1))
-    #expect(refusal(rules, of: one)?.code == .messageTooLarge)
+    #expect(rejection(rules, of: one) == .decompressedTooLarge(limit: size - 1))
+    #expect(rejection(rules, of: one)?.code == .messageTooLarge)
     var reader = RecordReader(one, maxDecompressedBytes: size - 1)
     #expect(throws: RecordError.decompressedTooLarge(limit: size - 1)) { _ = try reader.next() }
 }
@@ -160,7 +160,7 @@ func theTopicsCodecReplacesTheProducers(codec: Compression) throws {
 
 @Test func aBatchMayBecomeTooLargeByTheTopicsCodec() {
     let rules = BatchValidator(maxBatchBytes: 5_000, compression: Compression.none)
-    guard case .tooLarge(let bytes, limit: 5_000)? = refusal(rules, of: batch(.zstd)) else {
+    guard case .tooLarge(let bytes, limit: 5_000)? = rejection(rules, of: batch(.zstd)) else {
         Issue.record("accepted")
         return
     }
@@ -183,15 +183,17 @@ func theTopicsCodecReplacesTheProducers(codec: Compression) throws {
         func rules(_ range: ClosedRange<Int64>) -> BatchValidator {
             BatchValidator(maxBatchBytes: 1 << 20, timestamps: .create(range))
         }
-        #expect(refusal(rules(1_699_999_999_500...1_700_000_000_500), of: batch(codec)) == nil)
-        #expect(refusal(rules(0...1_700_000_000_000), of: batch(codec))?.code == .invalidTimestamp)
+        #expect(rejection(rules(1_699_999_999_500...1_700_000_000_500), of: batch(codec)) == nil)
         #expect(
-            refusal(rules(1_700_000_000_000 ... .max), of: batch(codec))?.code == .invalidTimestamp)
+            rejection(rules(0...1_700_000_000_000), of: batch(codec))?.code == .invalidTimestamp)
+        #expect(
+            rejection(rules(1_700_000_000_000 ... .max), of: batch(codec))?.code
+                == .invalidTimestamp)
     }
     var builder = RecordBatchBuilder()
     builder.append(key: nil, value: [1], timestamp: -1)
     let untimed = BatchValidator(maxBatchBytes: 1 << 20, timestamps: .create(5...6))
-    #expect(refusal(untimed, of: builder.finish()) == nil)
+    #expect(rejection(untimed, of: builder.finish()) == nil)
 }
 
 @Test func producerFieldsMustFitTogether() {
@@ -282,10 +284,10 @@ func aDeleteHorizonNeverExceedsTheDecompressionLimit(codec: Compression) throws 
     }
     let batch = builder.finish(compression: codec)
     let keyed = BatchValidator(maxBatchBytes: 1 << 20, requiresKeys: true)
-    #expect(refusal(keyed, of: batch)?.records == [1, 3, 5])
-    #expect(refusal(keyed, of: batch)?.code == .invalidRecord)
+    #expect(rejection(keyed, of: batch)?.records == [1, 3, 5])
+    #expect(rejection(keyed, of: batch)?.code == .invalidRecord)
     let early = BatchValidator(
         maxBatchBytes: 1 << 20, timestamps: .create(0...1_700_000_000_003), requiresKeys: false)
-    #expect(refusal(early, of: batch)?.records == [4, 5])
-    #expect(refusal(early, of: batch)?.code == .invalidTimestamp)
+    #expect(rejection(early, of: batch)?.records == [4, 5])
+    #expect(rejection(early, of: batch)?.code == .invalidTimestamp)
 }

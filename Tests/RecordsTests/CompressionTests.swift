@@ -79,10 +79,10 @@ private func sample(_ count: Int, seed: UInt64) -> ByteBuffer {
 @Test(arguments: codecs) func everyTruncationIsRefused(codec: Compression) {
     let whole = compressed(sample(3_000, seed: 4), codec)
     for count in 0..<whole.readableBytes {
-        let cut = whole.getSlice(at: 0, length: count) ?? whole
+        let truncated = whole.getSlice(at: 0, length: count) ?? whole
         // Snappy's header alone is an empty stream.
         if codec == .snappy, count == 16 { continue }
-        #expect(error(cut, codec)?.code == .invalidRecord, "\(count) bytes")
+        #expect(error(truncated, codec)?.code == .invalidRecord, "\(count) bytes")
     }
 }
 
@@ -155,7 +155,7 @@ func corruptStreamsNeverCrash(codec: Compression, seed: UInt64) {
     skipped.writeImmutableBuffer(frame(blocks: 1))
     #expect(try decompressed(skipped, .zstd).readableBytes == 131_072)
     // A size that so few bytes can't have.
-    let liar = ByteBuffer(
+    let wrongSizeFrame = ByteBuffer(
         bytes: [0x28, 0xb5, 0x2f, 0xfd, 0xa0, 0, 0, 0, 0x10, 0x03, 0, 0x10, 0x61])
-    #expect(error(liar, .zstd, limit: .max)?.code == .invalidRecord)
+    #expect(error(wrongSizeFrame, .zstd, limit: .max)?.code == .invalidRecord)
 }

@@ -171,9 +171,9 @@ private func sample(records: Int = 3) -> ByteBuffer {
     longer = patched(longer, Int32(longer.readableBytes - 12), at: 8)
     #expect(validationError(longer)?.code == .invalidRecord)
     // A truncated second batch.
-    var cut = batch
-    cut.writeBytes(batch.readableBytesView.prefix(70))
-    #expect(validationError(cut)?.code == .corruptMessage)
+    var truncated = batch
+    truncated.writeBytes(batch.readableBytesView.prefix(70))
+    #expect(validationError(truncated)?.code == .corruptMessage)
 }
 
 @Test func varintsOfEverySizeSurvive() throws {

@@ -82,13 +82,13 @@ struct CorruptionRepairTests {
         let leader = LeaderHarness(replicas: [1, 2], isr: [1], minISR: 1, logEnd: 5)
         _ = leader.start()
         #expect(leader.leader.highWatermark == 5)
-        let question = PartitionFollower.Position(
+        let probe = PartitionFollower.Position(
             ofLogTruncatedTo: 5, lastEpoch: 4, logStartOffset: 0, leaderEpoch: 5)
         let fetch = FollowerFetch(
-            follower: 2, brokerEpoch: leader.brokerEpoch(2), leaderEpoch: question.leaderEpoch,
-            position: question.offset, lastFetchedEpoch: question.lastFetchedEpoch,
-            durableEnd: question.durableEnd, logStartOffset: question.logStartOffset,
-            highWatermark: question.highWatermark)
+            follower: 2, brokerEpoch: leader.brokerEpoch(2), leaderEpoch: probe.leaderEpoch,
+            position: probe.offset, lastFetchedEpoch: probe.lastFetchedEpoch,
+            durableEnd: probe.durableEnd, logStartOffset: probe.logStartOffset,
+            highWatermark: probe.highWatermark)
         #expect(leader.leader.hasUpdate(for: fetch))
     }
 

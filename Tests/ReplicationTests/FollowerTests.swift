@@ -68,7 +68,7 @@ private final class FollowerHarness {
 
 @Suite("Follower")
 struct FollowerTests {
-    @Test func asksForItsEndWithItsNewestEpochAndTellsItsDurableEnd() {
+    @Test func fetchCarriesLogEndLastEpochAndDurableEnd() {
         let harness = FollowerHarness(
             epochs: [(2, 0), (3, 5)], logEnd: 8, durable: 6, highWatermark: 4)
         #expect(

@@ -58,7 +58,7 @@ struct LogStartTests {
 
     @Test(
         "The low watermark includes proposed ISR members and the ELR")
-    func leastOfAllThatMayLead() {
+    func lowWatermarkIncludesProposedMembersAndTheELR() {
         var leader = leader(isr: [1, 2], eligible: [])
         leader.startMoved(to: 6)
         let epochEnd: (LeaderEpoch) -> EpochEnd = { EpochEnd(epoch: $0, endOffset: 10) }

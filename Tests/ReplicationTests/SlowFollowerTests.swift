@@ -155,7 +155,7 @@ struct SlowFollowerTests {
     }
 
     @Test("Where all take a second or two for a write, the slowest is no different from the others")
-    func nobodyLeavesAnOverloadedISR() {
+    func noFollowerLeavesAnOverloadedISR() {
         let cluster = Cluster()
         for step in 0..<100 {
             cluster.produce()
@@ -214,7 +214,7 @@ struct SlowFollowerTests {
         #expect(cluster.highWatermark == 1)
     }
 
-    @Test func nobodyLeavesForWritesThatWaitForNoReplica() {
+    @Test func noFollowerLeavesForWritesThatWaitForNoReplica() {
         let leader = LeaderHarness()
         #expect(leader.write(to: 5) == [])
         #expect(leader.fetch(by: 2, at: 5).effects == [])

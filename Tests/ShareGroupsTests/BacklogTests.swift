@@ -40,7 +40,7 @@ import Testing
                 queue.append(key: "job")
                 let offset = try #require(queue.records.last?.offset.rawValue)
                 #expect(queue.acquire("worker", upTo: 9) == [offset])
-                try queue.say(.accept, of: offset, by: "worker")
+                try queue.acknowledge(.accept, of: offset, by: "worker")
             }
         } / jobs
     }
@@ -52,13 +52,15 @@ import Testing
         var queue = try TestShareGroup()
         queue.append(5_000)
         while case let offsets = queue.acquire("worker", upTo: 1_000), !offsets.isEmpty {
-            let verdicts = offsets.map {
+            let acknowledgements = offsets.map {
                 (
                     TestShareGroup.partition, Offset($0)..<Offset($0 + 1),
                     AcknowledgeType.release(after: Self.day + .seconds($0))
                 )
             }
-            try queue.step { _ = try $0.acknowledge(verdicts, by: "worker", in: "q", at: $1) }
+            try queue.step {
+                _ = try $0.acknowledge(acknowledgements, by: "worker", in: "q", at: $1)
+            }
         }
         #expect(queue.state?.delayedCount(wallClock: queue.time.wallClock) == 5_000)
         #expect(try bytesPerJob(&queue) < 2 * baseline)
@@ -86,10 +88,10 @@ import Testing
         queue.wait(Self.day * 2)
         var done: [Int64] = []
         while case let offsets = queue.acquire("a", upTo: 300), !offsets.isEmpty {
-            let verdicts = offsets.map {
+            let acknowledgements = offsets.map {
                 (TestShareGroup.partition, Offset($0)..<Offset($0 + 1), AcknowledgeType.accept)
             }
-            try queue.step { _ = try $0.acknowledge(verdicts, by: "a", in: "q", at: $1) }
+            try queue.step { _ = try $0.acknowledge(acknowledgements, by: "a", in: "q", at: $1) }
             done += offsets
         }
         #expect((backlog == .behindOneKey ? done : done.sorted()) == Array(0..<2_500))
@@ -119,13 +121,13 @@ import Testing
         var queue = try TestShareGroup { $0.isOrderedByKey = true }
         for _ in 0..<3 { queue.append(key: "x") }
         _ = queue.acquire("a")
-        try queue.say(.accept, of: 0, by: "a")
+        try queue.acknowledge(.accept, of: 0, by: "a")
         var got = [queue.acquire("a")]
         try queue.step { coordinator, _ in
             try coordinator.redeliver([0], of: TestShareGroup.partition, in: "q")
         }
         got.append(queue.acquire("b", upTo: 9))
-        try queue.say(.accept, of: 1, by: "a")
+        try queue.acknowledge(.accept, of: 1, by: "a")
         got.append(queue.acquire("b", upTo: 9))
         #expect(got == [[1], [], [0]])
     }
@@ -162,8 +164,8 @@ import Testing
         var queue = try TestShareGroup(usesPages: false)
         queue.append(5)
         _ = queue.acquire("a", upTo: 3)
-        try queue.say(.release(after: .seconds(1)), of: 1, by: "a")
-        try queue.say(.accept, of: 2, by: "a")
+        try queue.acknowledge(.release(after: .seconds(1)), of: 1, by: "a")
+        try queue.acknowledge(.accept, of: 2, by: "a")
         #expect(queue.log.last == Self.inlineHeader && queue.log.allSatisfy { $0.key[1] <= 202 })
     }
 
@@ -176,7 +178,7 @@ import Testing
         var got = [queue.acquire("b")]
         try queue.takeOver()
         #expect(queue.log.map { $0.key[1] } == [201, 203, 202])
-        let isStillHeld = try queue.say(.accept, of: 0, by: "a")
+        let isStillHeld = try queue.acknowledge(.accept, of: 0, by: "a")
         #expect(isStillHeld)
         got.append(queue.acquire("b", upTo: 9))
         queue.wait(.seconds(1))
@@ -190,7 +192,7 @@ import Testing
         _ = queue.acquire("a", upTo: 2)
         queue.usesPages = false
         try queue.takeOver()
-        try queue.say(.accept, of: 0, by: "a")
+        try queue.acknowledge(.accept, of: 0, by: "a")
         try queue.takeOver()
         #expect(queue.state?.start == 1)
     }
@@ -198,7 +200,7 @@ import Testing
     @Test(
         "SG4: a coordinator that fails after any record loses no unfinished record",
         arguments: [false, true])
-    func everyPrefixIsValid(compacts: Bool) throws {
+    func failoverAfterAnyRecordLosesNoUnfinishedRecord(compacts: Bool) throws {
         var whole = try TestShareGroup(usesPages: false)
         whole.append(40)
         _ = whole.acquire("a", upTo: 35)
@@ -280,7 +282,7 @@ import Testing
         #expect(queue.blockages.isEmpty)
         queue.wait(.seconds(10))
         #expect(queue.blockages == [.lockLimit])
-        try queue.say(.accept, of: 7, by: "a")
+        try queue.acknowledge(.accept, of: 7, by: "a")
         #expect(queue.acquire("b").count == 1 && queue.blockages.isEmpty)
     }
 
@@ -289,7 +291,7 @@ import Testing
         for _ in 0..<2 {
             #expect(queue.blockages.isEmpty)
             queue.wait(.seconds(3_000))
-            try queue.say(.renew, of: 0, by: "holder")
+            try queue.acknowledge(.renew, of: 0, by: "holder")
         }
         #expect(queue.blockages == [.heldKey(offset: 0, worker: "holder")])
     }
@@ -298,7 +300,7 @@ import Testing
         var queue = try TestShareGroup()
         queue.append(1)
         queue.servesReads = false
-        let call = queue.ask("a")
+        let call = queue.sendAcquire("a")
         queue.fail("offline")
         #expect(queue.blockages.isEmpty)
         queue.wait(.seconds(10))
@@ -306,7 +308,7 @@ import Testing
         #expect(queue.blockages == [.readFailure("offline")])
         queue.servesReads = true
         queue.wait(.seconds(1))
-        #expect(queue.answer(call)?.count == 1 && queue.blockages.isEmpty)
+        #expect(queue.deliveredRecords(call)?.count == 1 && queue.blockages.isEmpty)
     }
 
     @Test func deadLettersThatKeepFailingAreReported() throws {
@@ -314,7 +316,7 @@ import Testing
         queue.append(1)
         queue.takesDeadLetters = false
         _ = queue.acquire("a")
-        try queue.say(.reject(reason: ""), of: 0, by: "a")
+        try queue.acknowledge(.reject(reason: ""), of: 0, by: "a")
         queue.fail("no topic")
         #expect(queue.blockages.isEmpty)
         queue.wait(.seconds(10))

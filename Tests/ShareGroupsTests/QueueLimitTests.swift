@@ -36,8 +36,8 @@ struct ShareGroupLimitTests {
         coordinator.acquire(
             AcquireRequest(consumer: "w", partitions: partitions), in: "q", PendingRequestID(1),
             at: time)
-        let answer = coordinator.finishStep(at: time).responses.first
-        #expect(throws: Failure.self) { try answer?.result.get() }
+        let response = coordinator.finishStep(at: time).responses.first
+        #expect(throws: Failure.self) { try response?.result.get() }
         #expect(coordinator.groups.isEmpty && quota.usedBytes == 0)
     }
 
@@ -75,7 +75,7 @@ struct ShareGroupLimitTests {
         #expect((100..<500).contains(held.count))
         var done: Set<Int64> = []
         while !held.isEmpty {
-            for offset in held where try queue.say(.accept, of: offset, by: "w") {
+            for offset in held where try queue.acknowledge(.accept, of: offset, by: "w") {
                 done.insert(offset)
             }
             held = queue.acquire("w", upTo: 1_000)

@@ -12,11 +12,11 @@ import Testing
         queue.append(5)
         let shares = [queue.acquire("a", upTo: 2), queue.acquire("b", upTo: 2)]
         #expect(shares == [[0, 1], [2, 3]])
-        try queue.say(.accept, of: 3, by: "b")
-        try queue.say(.release(), of: 1, by: "a")
+        try queue.acknowledge(.accept, of: 3, by: "b")
+        try queue.acknowledge(.release(), of: 1, by: "a")
         try queue.takeOver()
         let rest = queue.acquire("c", upTo: 9)
-        let kept = try queue.say(.accept, of: 0, by: "a")
+        let kept = try queue.acknowledge(.accept, of: 0, by: "a")
         #expect(rest == [1, 4] && kept && queue.state?.start == 1)
     }
 
@@ -25,18 +25,20 @@ import Testing
         queue.append(2)
         _ = queue.acquire("a")
         var counted = [
-            try queue.say(.accept, of: 0, by: "b"), try queue.say(.accept, of: 1, by: "a"),
+            try queue.acknowledge(.accept, of: 0, by: "b"),
+            try queue.acknowledge(.accept, of: 1, by: "a"),
         ]
         queue.wait(.seconds(29))
-        try queue.say(.renew, of: 0, by: "a")
+        try queue.acknowledge(.renew, of: 0, by: "a")
         queue.wait(.seconds(29))
         #expect(queue.state?.acquired.map(\.consumer) == ["a"])
         queue.wait(.seconds(1))
-        counted.append(try queue.say(.accept, of: 0, by: "a"))
+        counted.append(try queue.acknowledge(.accept, of: 0, by: "a"))
         // The one that was read ahead comes first.
         _ = queue.acquire("b")
-        let call = queue.ask("b")
-        #expect(counted == [false, false, false] && queue.answer(call)?.map(\.count) == [2])
+        let call = queue.sendAcquire("b")
+        #expect(
+            counted == [false, false, false] && queue.deliveredRecords(call)?.map(\.count) == [2])
     }
 
     @Test func discardedRecordsAreDeadLetteredAndCanBeRedelivered() throws {
@@ -44,10 +46,10 @@ import Testing
         queue.append(2)
         queue.takesDeadLetters = false
         _ = queue.acquire("a", upTo: 2)
-        try queue.say(.reject(reason: "no such account"), of: 0, by: "a")
+        try queue.acknowledge(.reject(reason: "no such account"), of: 0, by: "a")
         queue.wait(.seconds(30))
         _ = queue.acquire("a")
-        try queue.say(.release(reason: "busy"), of: 1, by: "a")
+        try queue.acknowledge(.release(reason: "busy"), of: 1, by: "a")
         // The next coordinator writes the remaining dead letters.
         queue.takesDeadLetters = true
         try queue.takeOver()
@@ -69,9 +71,9 @@ import Testing
         let first = queue.acquire("a", upTo: 9)
         try queue.takeOver()
         let none = queue.acquire("b", upTo: 9)
-        try queue.say(.release(), of: 0, by: "a")
+        try queue.acknowledge(.release(), of: 0, by: "a")
         let same = queue.acquire("b", upTo: 9)
-        try queue.say(.accept, of: 0, by: "b")
+        try queue.acknowledge(.accept, of: 0, by: "b")
         let next = queue.acquire("b", upTo: 9)
         #expect([first, none, same, next] == [[0, 2, 3, 4], [], [0], [1]])
     }
@@ -82,12 +84,12 @@ import Testing
         for wait in [4_500, 2_000, 4_000] {
             _ = queue.acquire("a")
             try queue.takeOver()
-            let call = queue.ask("a")
+            let call = queue.sendAcquire("a")
             queue.wait(.milliseconds(wait - 1))
-            #expect(queue.answer(call) == nil)
+            #expect(queue.deliveredRecords(call) == nil)
             queue.wait(.milliseconds(1))
-            #expect(queue.answer(call)?.count == 1)
-            try queue.say(.release(), of: 0, by: "a")
+            #expect(queue.deliveredRecords(call)?.count == 1)
+            try queue.acknowledge(.release(), of: 0, by: "a")
         }
     }
 
@@ -184,11 +186,13 @@ import Testing
                 held += acquire("w\(turn)").map { ("w\(turn)", $0) }
             case 10..<17 where !held.isEmpty:
                 let (worker, offset) = held.remove(at: number(held.indices))
-                let verdict = [
+                let acknowledgeType = [
                     AcknowledgeType.accept, .accept, .accept, .release(), .reject(reason: ""),
                     .renew,
                 ][number(0..<6)]
-                if try queue.say(verdict, of: offset, by: worker), verdict == .accept {
+                if try queue.acknowledge(acknowledgeType, of: offset, by: worker),
+                    acknowledgeType == .accept
+                {
                     accepted.append(offset)
                 }
             case 17: try queue.takeOver(compacts: number(0..<2) == 0)
@@ -197,7 +201,8 @@ import Testing
         }
         for _ in 0..<200 where done().count < due.count {
             queue.wait(.seconds(1))
-            for offset in acquire("last") where try queue.say(.accept, of: offset, by: "last") {
+            for offset in acquire("last")
+            where try queue.acknowledge(.accept, of: offset, by: "last") {
                 accepted.append(offset)
             }
         }

@@ -25,8 +25,8 @@ struct TestShareGroup {
     var maxUnfinished = Int.max
     private(set) var readCount = 0
     private var reads: [ShareGroupRead] = []
-    private var unburied: [DeadLetter] = []
-    private var answers: [UInt64: AcquireResponse] = [:]
+    private var pendingDeadLetters: [DeadLetter] = []
+    private var responses: [UInt64: AcquireResponse] = [:]
     private var calls: UInt64 = 0
 
     init(
@@ -78,10 +78,12 @@ struct TestShareGroup {
             coordinator.allow(pages: usesPages, growth: coordinator.unfinishedCount < maxUnfinished)
             let output = coordinator.finishStep(at: time)
             log += coordinator.takeRecords().joined()
-            for (call, answer) in output.responses { answers[call.number] = try? answer.get() }
+            for (call, response) in output.responses {
+                responses[call.number] = try? response.get()
+            }
             reads += output.reads
-            unburied += output.deadLetters
-            if takesDeadLetters, let letter = unburied.popLast() {
+            pendingDeadLetters += output.deadLetters
+            if takesDeadLetters, let letter = pendingDeadLetters.popLast() {
                 deadLetters.append(letter)
                 coordinator.completeDeadLetter(letter, isWritten: true)
             } else if servesReads,
@@ -111,8 +113,8 @@ struct TestShareGroup {
 
     /// Fails the pending reads and dead letters.
     mutating func fail(_ reason: String) {
-        let (failed, letters) = (reads, unburied)
-        (reads, unburied) = ([], [])
+        let (failed, letters) = (reads, pendingDeadLetters)
+        (reads, pendingDeadLetters) = ([], [])
         step { coordinator, time in
             for read in failed {
                 coordinator.completeRead(.failed(reason: reason), of: read, at: time)
@@ -125,7 +127,9 @@ struct TestShareGroup {
     }
 
     /// Sends an acquire request that may be parked.
-    mutating func ask(_ worker: String, upTo count: Int = 1, wait: Duration = .seconds(3_600))
+    mutating func sendAcquire(
+        _ worker: String, upTo count: Int = 1, wait: Duration = .seconds(3_600)
+    )
         -> UInt64
     {
         calls += 1
@@ -135,23 +139,28 @@ struct TestShareGroup {
         return calls
     }
 
-    func answer(_ call: UInt64) -> [AcquireResponse.Delivery]? { answers[call]?.deliveries }
+    func deliveredRecords(_ call: UInt64) -> [AcquireResponse.Delivery]? {
+        responses[call]?.deliveries
+    }
 
     /// Acquires the records available now, and returns their offsets.
     mutating func acquire(_ worker: String, upTo count: Int = 1) -> [Int64] {
-        let call = ask(worker, upTo: count)
+        let call = sendAcquire(worker, upTo: count)
         step { coordinator, _ in coordinator.cancel(PendingRequestID(call), in: "q") }
-        return answer(call)?.map(\.record.offset.rawValue) ?? []
+        return deliveredRecords(call)?.map(\.record.offset.rawValue) ?? []
     }
 
     /// - Returns: whether the acknowledgement succeeded.
     @discardableResult
-    mutating func say(_ verdict: AcknowledgeType, of offset: Int64, by worker: String) throws
+    mutating func acknowledge(
+        _ acknowledgeType: AcknowledgeType, of offset: Int64, by worker: String
+    ) throws
         -> Bool
     {
         let offsets = Offset(offset)..<Offset(offset + 1)
         return try step {
-            try $0.acknowledge([(Self.partition, offsets, verdict)], by: worker, in: "q", at: $1)
+            try $0.acknowledge(
+                [(Self.partition, offsets, acknowledgeType)], by: worker, in: "q", at: $1)
         } == [nil]
     }
 
@@ -168,7 +177,7 @@ struct TestShareGroup {
     /// - Parameter prefix: how many records of the log the old coordinator has committed, if not all.
     mutating func takeOver(prefix: Int = .max, compacts: Bool = true) throws {
         coordinator.close()
-        (coordinator, reads, unburied) = (ShareGroupCoordinator(quota: quota), [], [])
+        (coordinator, reads, pendingDeadLetters) = (ShareGroupCoordinator(quota: quota), [], [])
         log = Array(log.prefix(prefix))
         if compacts {
             // Compact: keep the latest value of each key, and no tombstones.

@@ -28,7 +28,7 @@ import Testing
     }
 
     @Test(arguments: [false, true])
-    func whatIsKeptSurvivesAPowerLoss(keepsUnsynced: Bool) throws {
+    func retainedRecordsSurviveAPowerLoss(keepsUnsynced: Bool) throws {
         for seed: UInt64 in 0..<12 {
             let disk = SimulatedDisk(seed: seed)
             let abandoned = try abandon(on: disk, keepsUnsynced: keepsUnsynced)
@@ -46,7 +46,7 @@ import Testing
     }
 
     /// S15.
-    @Test func aTransientReadErrorDoesNotCostTheUnsyncedRecords() throws {
+    @Test func aTransientReadErrorLosesNoUnsyncedRecords() throws {
         let disk = SimulatedDisk(seed: 1)
         let options = RecoveryOptions(abandoned: try abandon(on: disk, keepsUnsynced: true))
         let directory = try LogDirectory.open("/d", fileSystem: disk)
@@ -56,7 +56,7 @@ import Testing
     }
 
     /// S15: records that are durable again are not rewritten a second time, which could fail.
-    @Test func readErrorsAfterTheRewriteDoNotCostTheUnsyncedRecords() throws {
+    @Test func readErrorsAfterTheRewriteLoseNoUnsyncedRecords() throws {
         let disk = SimulatedDisk(seed: 1)
         let abandoned = try abandon(on: disk, keepsUnsynced: true)
         let directory = try LogDirectory.open("/d", fileSystem: disk)

@@ -18,7 +18,7 @@ enum BitFlipTime: CaseIterable {
 /// restores the log.
 ///
 /// Covers every byte without a checksum, and some of every other field.
-@Test(arguments: 0..<8, BitFlipTime.allCases) func anyBitMayTurn(
+@Test(arguments: 0..<8, BitFlipTime.allCases) func anyBitFlipIsDetected(
     bit: Int, moment: BitFlipTime
 ) throws {
     var log = try CorruptibleLog()
@@ -56,7 +56,7 @@ private struct CorruptibleLog {
                 epoch: LeaderEpoch(Int32(2 + number / 4 * 3)))
         }
         try log.flush()
-        try note()
+        try checkpoint()
         var offset = log.logStartOffset
         for segment in log.segments {
             var position = 0
@@ -78,7 +78,7 @@ private struct CorruptibleLog {
         return config
     }
 
-    private func note() throws {
+    private func checkpoint() throws {
         let checkpoint = try #require(log.checkpoint(highWatermark: log.logEndOffset))
         try directory.checkpoint(["t-0": checkpoint])
     }
@@ -93,21 +93,21 @@ private struct CorruptibleLog {
     /// Flips a bit of `batch`, expects the corruption to be found, and repairs the log from an intact copy.
     mutating func check(_ batch: Int, byte: Int, bit: Int, _ moment: BitFlipTime) throws {
         let what: Comment = "bit \(bit) of byte \(byte) of batch \(batch), \(moment)"
-        let damaged = batches[batch]
+        let corrupted = batches[batch]
         if moment == .afterCleanStop {
             try directory.closeLog(log)
             try directory.close(clean: true)
         }
         if moment == .afterCrash { disk.restart() }
-        disk.flip(bit, at: damaged.position + byte, of: damaged.path)
+        disk.flip(bit, at: corrupted.position + byte, of: corrupted.path)
         let report = moment == .running ? nil : try restart()
 
-        var damage: Offset?
-        if case .corrupt(let offset, _)? = report?.outcome { damage = offset }
-        try readAll(until: damage, damaged.header, what)
-        if damage == nil { damage = try log.verify()?.at }
-        let offset = try #require(damage, what)
-        #expect(offset <= damaged.header.baseOffset, what)
+        var corruptOffset: Offset?
+        if case .corrupt(let offset, _)? = report?.outcome { corruptOffset = offset }
+        try readAll(until: corruptOffset, corrupted.header, what)
+        if corruptOffset == nil { corruptOffset = try log.verify()?.at }
+        let offset = try #require(corruptOffset, what)
+        #expect(offset <= corrupted.header.baseOffset, what)
 
         if report?.isCorrupt != true { try log.markCorrupt(at: offset) }
         try log.truncateCorruption(at: offset)
@@ -116,7 +116,7 @@ private struct CorruptibleLog {
             try log.appendAsFollower(batch.bytes)
         }
         try log.flush()
-        try note()
+        try checkpoint()
         try checkWhole(what)
         disk.restart()
         let second = try restart()
@@ -126,7 +126,7 @@ private struct CorruptibleLog {
 
     /// Reads from every batch, expecting the written data or an error at or below the corrupt batch.
     private func readAll(
-        until end: Offset?, _ damaged: RecordBatchHeader, _ what: Comment
+        until end: Offset?, _ corrupted: RecordBatchHeader, _ what: Comment
     ) throws {
         for (number, first) in batches.enumerated()
         where first.header.baseOffset < end ?? log.logEndOffset {
@@ -136,7 +136,7 @@ private struct CorruptibleLog {
             } catch {
                 #expect(error.isCorruption, what)
                 // A read may have to scan earlier batches.
-                #expect(first.path == log.path(of: damaged.baseOffset), what)
+                #expect(first.path == log.path(of: corrupted.baseOffset), what)
                 continue
             }
             var expected = ByteBuffer()
@@ -170,42 +170,42 @@ struct EpochScanTests {
         }
     }
 
-    private func survey(
+    private func scan(
         _ epochs: [Int32], known: [(Int32, Int64)] = [], below end: Offset = 0
     ) -> EpochScan {
         let entries = known.map {
             EpochCache.Entry(epoch: LeaderEpoch($0.0), startOffset: Offset($0.1))
         }
-        var survey = EpochScan(known: EpochCache(entries), below: end)
-        for header in headers(epochs) { survey.record(header) }
-        return survey
+        var scan = EpochScan(known: EpochCache(entries), below: end)
+        for header in headers(epochs) { scan.record(header) }
+        return scan
     }
 
-    private func starts(_ survey: EpochScan) -> [[Int64]] {
-        survey.epochs.entries.map { [Int64($0.epoch.rawValue), $0.startOffset.rawValue] }
+    private func starts(_ scan: EpochScan) -> [[Int64]] {
+        scan.epochs.entries.map { [Int64($0.epoch.rawValue), $0.startOffset.rawValue] }
     }
 
     @Test func epochsAreDerivedFromBatches() {
-        #expect(starts(survey([1, 1, 4, 5, 5])) == [[1, 0], [4, 4], [5, 6]])
+        #expect(starts(scan([1, 1, 4, 5, 5])) == [[1, 0], [4, 4], [5, 6]])
     }
 
-    @Test func aSingleBatchThatStandsOutIsWrong() {
-        #expect(starts(survey([1, 1, 9, 1, 4])) == [[1, 0], [4, 8]])
-        #expect(starts(survey([1, 4, 4, 0, 4, 5])) == [[1, 0], [4, 2], [5, 10]])
+    @Test func aSingleOutlierEpochIsCorrupt() {
+        #expect(starts(scan([1, 1, 9, 1, 4])) == [[1, 0], [4, 8]])
+        #expect(starts(scan([1, 4, 4, 0, 4, 5])) == [[1, 0], [4, 2], [5, 10]])
         // The first, so that it can't pass for one of the others.
-        #expect(starts(survey([9, 1, 1])) == [[1, 0]])
+        #expect(starts(scan([9, 1, 1])) == [[1, 0]])
     }
 
-    @Test func aBatchWithoutAnEpochSaysNothingAgainstThoseBefore() {
-        #expect(starts(survey([5, -1, 5, 5])) == [[5, 0]])
+    @Test func aBatchWithoutAnEpochDoesNotInvalidateEarlierOnes() {
+        #expect(starts(scan([5, -1, 5, 5])) == [[5, 0]])
     }
 
-    @Test func epochsNeverFallAlongTheBatchesThatPass() {
+    @Test func epochsOfValidBatchesNeverDecrease() {
         // Every sequence of five batches with epochs from -1 to 2.
         for row in 0..<1_024 {
             let epochs = (0..<5).map { Int32(row >> ($0 * 2) & 3) - 1 }
             var sequence = BatchSequence(
-                at: BatchLocation(position: 0, known: .baseOffset(0)), epochs: survey(epochs).epochs
+                at: BatchLocation(position: 0, known: .baseOffset(0)), epochs: scan(epochs).epochs
             )
             let passed = headers(epochs).prefix { (try? sequence.accept($0)) != nil }
                 .map(\.leaderEpoch)
@@ -213,21 +213,21 @@ struct EpochScanTests {
         }
     }
 
-    @Test func whatTheFileSaysIsBelievedAgainstASingleBatch() {
+    @Test func theEpochFileOverridesASingleBatch() {
         let known: [(Int32, Int64)] = [(1, 0), (4, 4)]
-        #expect(starts(survey([1, 1, 4, 7], known: known, below: 8)) == [[1, 0], [4, 4]])
-        #expect(starts(survey([1, 2, 4, 4], known: known, below: 8)) == [[1, 0], [4, 4]])
+        #expect(starts(scan([1, 1, 4, 7], known: known, below: 8)) == [[1, 0], [4, 4]])
+        #expect(starts(scan([1, 2, 4, 4], known: known, below: 8)) == [[1, 0], [4, 4]])
     }
 
     @Test func epochsAfterTheFileComeFromBatches() {
         let known: [(Int32, Int64)] = [(1, 0), (4, 4), (6, 8)]
         #expect(
-            starts(survey([1, 1, 4, 4, 5, 7], known: known, below: 8))
+            starts(scan([1, 1, 4, 4, 5, 7], known: known, below: 8))
                 == [[1, 0], [4, 4], [5, 8], [7, 10]])
     }
 
-    @Test func aFileThatSeveralBatchesContradictIsOfAnotherLog() {
-        let foreign = survey([1, 1, 4, 4], known: [(1, 0), (3, 2)], below: 8)
+    @Test func anEpochFileThatSeveralBatchesContradictIsForeign() {
+        let foreign = scan([1, 1, 4, 4], known: [(1, 0), (3, 2)], below: 8)
         #expect(foreign.isFileForeign)
         #expect(starts(foreign) == [[1, 0], [4, 4]])
     }

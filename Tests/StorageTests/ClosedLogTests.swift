@@ -65,7 +65,9 @@ private func expectAll(in directory: TemporaryDirectory, _ comment: Comment) thr
         try expectAll(in: try closedDirectory(), "as it was")
     }
 
-    @Test("Carries unopened logs over to the next shutdown") func isCarriedOn() throws {
+    @Test("Carries unopened logs over to the next shutdown") func unopenedLogsAreCarriedOver()
+        throws
+    {
         let directory = try closedDirectory()
         for _ in 0..<2 {
             let logs = try LogDirectory.open(directory.path)
@@ -78,13 +80,17 @@ private func expectAll(in directory: TemporaryDirectory, _ comment: Comment) thr
     }
 
     /// S1: the log is the truth, whatever auxiliary files say.
-    @Test("May be missing, corrupt or stale") func mayLie() throws {
+    @Test("May be missing, corrupt or stale") func mayBeMissingCorruptOrStale() throws {
         let original = try closedDirectory()
         let list = try original.bytes(".closed-logs")
         var flipped = list
         flipped[list.count / 2] ^= 0x10
-        var lies: [[UInt8]?] = [nil, [], flipped, list + list, [UInt8](repeating: 0, count: 90)]
-        for count in stride(from: 1, to: list.count, by: 13) { lies.append(Array(list[..<count])) }
+        var corruptions: [[UInt8]?] = [
+            nil, [], flipped, list + list, [UInt8](repeating: 0, count: 90),
+        ]
+        for count in stride(from: 1, to: list.count, by: 13) {
+            corruptions.append(Array(list[..<count]))
+        }
         // The list that was written when the same logs were shorter.
         let old = try original.copy()
         let logs = try LogDirectory.open(old.path)
@@ -92,11 +98,11 @@ private func expectAll(in directory: TemporaryDirectory, _ comment: Comment) thr
         try log.append(3, epoch: 9)
         try logs.closeLog(log)
         #expect(try logs.close(clean: true))
-        lies.append(try old.bytes(".closed-logs"))
-        for (number, lie) in lies.enumerated() {
+        corruptions.append(try old.bytes(".closed-logs"))
+        for (number, corruption) in corruptions.enumerated() {
             let copy = try original.copy()
-            if let lie {
-                try copy.write(lie, to: ".closed-logs")
+            if let corruption {
+                try copy.write(corruption, to: ".closed-logs")
             } else {
                 try copy.remove(".closed-logs")
             }

@@ -35,7 +35,7 @@ extension Log {
         var read = read
         while true {
             switch read {
-            case .found(let answer): return answer
+            case .found(let response): return response
             case .needsDisk(let cold):
                 try between()
                 read = try resume(cold.perform())
@@ -51,12 +51,12 @@ extension Log {
 }
 
 @Test(arguments: [1, 2, 3, 4, 5] as [UInt64])
-func aColdReadFindsWhatAWarmOneDoes(seed: UInt64) throws {
+func coldAndCachedReadsReturnTheSameRecords(seed: UInt64) throws {
     let directory = try TemporaryDirectory()
     var generator = SeededGenerator(seed: seed)
-    let coldness = Mutex(SeededGenerator(seed: seed &+ 100))
+    let evictions = Mutex(SeededGenerator(seed: seed &+ 100))
     let mixed = FaultyDisk { _ in
-        coldness.withLock { Bool.random(using: &$0) }
+        evictions.withLock { Bool.random(using: &$0) }
     }
     var config = smallSegments(Int.random(in: 300...4_000, using: &generator))
     config.indexIntervalBytes = Int.random(in: 1...700, using: &generator)
@@ -92,7 +92,7 @@ func aColdReadFindsWhatAWarmOneDoes(seed: UInt64) throws {
     }
 }
 
-@Test func theTimeOfTheRecordAtAnOffsetIsFound() throws {
+@Test func theTimestampAtAnOffsetIsFound() throws {
     let directory = try TemporaryDirectory()
     let (log, _) = try Log.open(
         at: directory.path, config: smallSegments(), afterCleanShutdown: false)
@@ -128,7 +128,7 @@ func aColdReadFindsWhatAWarmOneDoes(seed: UInt64) throws {
     }
 }
 
-@Test func whatIsInMemoryIsReadAtOnce() throws {
+@Test func cachedRecordsAreReadWithoutBlocking() throws {
     let directory = try TemporaryDirectory()
     let warm = FaultyDisk()
     let log = try coldLog(in: directory, warm)
@@ -141,19 +141,19 @@ func aColdReadFindsWhatAWarmOneDoes(seed: UInt64) throws {
 }
 
 @Test func aColdReadRestartsAfterATruncation() throws {
-    for cutsFirst in [true, false] {
+    for truncatesFirst in [true, false] {
         let directory = try TemporaryDirectory()
         let log = try coldLog(in: directory)
         for offset: Offset in [30, 38, 0] {
             let cold = try log.readCached(from: offset, below: 60, maxBytes: 5_000).cold()
-            func cut() throws {
+            func truncate() throws {
                 try log.truncate(to: 36)
                 // Other records at the same offsets, but at other positions.
                 while log.logEndOffset < 60 { try log.append(2, size: 33, epoch: 2) }
             }
-            if cutsFirst { try cut() }
+            if truncatesFirst { try truncate() }
             let outcome = cold.perform()
-            if !cutsFirst { try cut() }
+            if !truncatesFirst { try truncate() }
             let read = try log.settled(try log.resume(outcome))
             #expect(try read?.bytes == log.read(from: offset, below: 60, maxBytes: 5_000))
         }
@@ -161,7 +161,7 @@ func aColdReadFindsWhatAWarmOneDoes(seed: UInt64) throws {
     }
 }
 
-@Test func aColdReadBeyondTheNewEndIsRefused() throws {
+@Test func aColdReadBeyondTheNewEndIsRejected() throws {
     let directory = try TemporaryDirectory()
     let log = try coldLog(in: directory)
     let outcome = try log.readCached(from: 45, below: 60, maxBytes: 100).cold().perform()
@@ -174,7 +174,7 @@ func aColdReadFindsWhatAWarmOneDoes(seed: UInt64) throws {
     }
 }
 
-@Test func aColdReadOfARemovedSegmentIsRefused() throws {
+@Test func aColdReadOfARemovedSegmentIsRejected() throws {
     let directory = try TemporaryDirectory()
     let log = try coldLog(in: directory)
     let early = try log.readCached(from: 3, below: .max, maxBytes: 100).cold()
@@ -201,7 +201,7 @@ func aColdReadFindsWhatAWarmOneDoes(seed: UInt64) throws {
     #expect(throws: LogError.closed) { try log.resume(byTime.perform()) }
 }
 
-@Test func whatIsAppendedMeanwhileDoesNotMatterToAColdRead() throws {
+@Test func concurrentAppendsDoNotAffectAColdRead() throws {
     let directory = try TemporaryDirectory()
     let log = try coldLog(in: directory)
     let read = try log.readCached(from: 57, below: .max, maxBytes: 5_000).cold()
@@ -225,7 +225,7 @@ func aColdReadFindsWhatAWarmOneDoes(seed: UInt64) throws {
     #expect(try directory.bytes(name) == index)
 }
 
-@Test func aFileSaysWhatItCanReadAtOnce() throws {
+@Test func aFileReportsWhetherAReadWouldBlock() throws {
     let directory = try TemporaryDirectory()
     let path = "\(directory.path)/file"
     let file = try LocalFileSystem().open(path, .create)
@@ -247,7 +247,7 @@ func aColdReadFindsWhatAWarmOneDoes(seed: UInt64) throws {
 }
 
 /// After a start only the size of the active segment is known.
-@Test func anAppendAfterAStartWaitsForNoDiskOnceItIsPrepared() throws {
+@Test func aPreparedAppendAfterStartupDoesNotBlockOnTheDisk() throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk { _ in false }
     var logs = try LogDirectory.open(directory.path, fileSystem: disk)

@@ -6,7 +6,7 @@ import TestSupport
 import Testing
 
 extension LogRun {
-    mutating func goThroughFaults(steps: Int) throws {
+    mutating func runWithFaults(steps: Int) throws {
         for _ in 0..<steps {
             disk.fail(.random(oneIn: 5, using: &generator))
             var failure: (any Error)?
@@ -26,7 +26,7 @@ extension LogRun {
             if isRestarting || directory.health.failure != nil
                 || log.checkpoint(highWatermark: 0) == nil
             {
-                try recoverThroughFaults()
+                try recoverWithFaults()
             } else {
                 // The change was atomic.
                 newStart = nil
@@ -38,7 +38,7 @@ extension LogRun {
         try checkRecovered()
     }
 
-    private mutating func recoverThroughFaults() throws {
+    private mutating func recoverWithFaults() throws {
         while true {
             if Bool.random(using: &generator) { disk.restart() } else { disk.restartProcess() }
             disk.fail(.random(oneIn: 2, using: &generator))
@@ -135,7 +135,7 @@ extension LogRun {
 /// S6, S8, D7, D8: failed calls and full disks lose nothing that was reported as durable.
 @Test(arguments: logSeeds) func anyCallMayFail(seed: UInt64) throws {
     var run = try LogRun(seed: seed)
-    try run.goThroughFaults(steps: 100)
+    try run.runWithFaults(steps: 100)
 }
 
 /// S1, S4, D5, D6: corruption is detected, and never served as valid.

@@ -48,7 +48,7 @@ import Testing
         #expect(again.endOffset(for: 3) == (1, 3))
     }
 
-    @Test func theRecoveryPointPassesANewEpochOnceTheFileIsAskedFor() throws {
+    @Test func theRecoveryPointPassesANewEpochOnceTheEpochFileIsRequested() throws {
         #expect(!log.requestEpochFile())
         try log.append(2, epoch: 4)
         _ = try flush()
@@ -88,7 +88,7 @@ import Testing
         #expect(logs.extent(of: "t-0").lastEpoch == 4)
     }
 
-    @Test func epochsWithoutRecordsAreForgottenWithoutTheDisk() throws {
+    @Test func emptyEpochsAreDroppedWithoutDiskIO() throws {
         log.assignEpoch(2, startOffset: 3)
         let before = disk.calls.count
         log.forgetEmptyEpochs()

@@ -8,7 +8,7 @@ import Testing
 
 /// D8, S8: on a full disk a change fails atomically, and succeeds once there is space.
 @Test(arguments: ["write", "create", "note"])
-func anAppendThatStartsWithinABatchFailsWhole(what: String) throws {
+func anAppendThatStartsWithinABatchFailsAtomically(what: String) throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
     let logs = try LogDirectory.open(directory.path, fileSystem: disk)
@@ -54,7 +54,7 @@ func anAppendThatStartsWithinABatchFailsWhole(what: String) throws {
 
 /// D2, S3: whatever a power failure keeps of unsynced writes, the log is a valid prefix.
 @Test(arguments: 0..<60 as Range<UInt64>)
-func anAppendThatStartsWithinABatchOutlivesAPowerFailureWholeOrNotAtAll(seed: UInt64) throws {
+func anAppendThatStartsWithinABatchIsAtomicUnderPowerLoss(seed: UInt64) throws {
     let disk = SimulatedDisk(seed: seed)
     let logs = try LogDirectory.open("/data", fileSystem: disk)
     let batch = try batchesOfALeader()
@@ -93,7 +93,7 @@ func anAppendThatStartsWithinABatchOutlivesAPowerFailureWholeOrNotAtAll(seed: UI
 }
 
 /// P18: the log start never falls, and never passes what is committed.
-@Test func aLogThatStartsWithinABatchDoesNotStartLaterBeforeThatIsDurable() throws {
+@Test func aLogStartWithinABatchAdvancesOnlyOnceDurable() throws {
     let directory = try TemporaryDirectory()
     let (follower, _) = try Log.open(at: directory.path, afterCleanShutdown: false)
     try follower.truncateFully(andStartAt: 13)
@@ -141,7 +141,7 @@ private func batchesOfALeader() throws -> ByteBuffer {
 
 /// S6: a failed sync is final.
 @Test(arguments: ["truncate", "truncate fully"])
-func aTruncationWhoseEpochsCannotBeWrittenForAnotherReasonEndsTheLog(what: String) throws {
+func anyOtherEpochFileErrorDuringTruncationFailsTheLog(what: String) throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
     let (log, _) = try Log.open(
@@ -168,14 +168,14 @@ func aTruncationWhoseEpochsCannotBeWrittenForAnotherReasonEndsTheLog(what: Strin
 
 /// S3, S8: nothing of an append that hit a full disk reappears in a since rolled segment.
 @Test(arguments: 0..<40 as Range<UInt64>)
-func nothingOfAFailedAppendIsLeftBehindWhatIsDurable(seed: UInt64) throws {
+func aFailedAppendLeavesNoBytesAfterTheDurableRecords(seed: UInt64) throws {
     let disk = SimulatedDisk(seed: seed)
     let logs = try LogDirectory.open("/data", fileSystem: disk)
     let (log, _) = try logs.openLog("t-0", config: smallSegments())
     try log.append(2, epoch: 1)
     try log.flush()
     var fault = DiskFault.full(after: 0)
-    fault.concerns = { operation, _ in operation == "write" }
+    fault.appliesTo = { operation, _ in operation == "write" }
     disk.fail(fault)
     #expect(throws: LogError.self) { try log.append(3, epoch: 1) }
     disk.fail(nil)
@@ -191,7 +191,7 @@ func nothingOfAFailedAppendIsLeftBehindWhatIsDurable(seed: UInt64) throws {
 }
 
 /// S8, D4: an index written for an append that hit a full disk is rolled back with it.
-@Test func anIndexOfAFailedAppendIsNotTakenForThatOfALaterOne() throws {
+@Test func theIndexOfAFailedAppendIsNotReused() throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
     var config = smallSegments(1_000)
@@ -228,7 +228,7 @@ func nothingOfAFailedAppendIsLeftBehindWhatIsDurable(seed: UInt64) throws {
 
 /// D6: truncation removes corruption above its offset; corruption below is reported, and nothing is truncated.
 @Test func truncationRequiresValidBatchesBelowItsOffset() throws {
-    for (damaged, isCut) in [(16, true), (12, true), (11, false), (3, false)] {
+    for (corrupted, isTruncated) in [(16, true), (12, true), (11, false), (3, false)] {
         let disk = SimulatedDisk(seed: 1)
         let logs = try LogDirectory.open("/data", fileSystem: disk)
         var config = smallSegments(100_000)
@@ -237,13 +237,13 @@ func nothingOfAFailedAppendIsLeftBehindWhatIsDurable(seed: UInt64) throws {
         let (log, _) = try logs.openLog("t-0", config: config)
         var position = 0
         for offset in 0..<20 {
-            if offset < damaged { position += makeBatch(from: offset).readableBytes }
+            if offset < corrupted { position += makeBatch(from: offset).readableBytes }
             try log.append(epoch: 1)
         }
         try log.flush()
         // The magic byte.
         disk.flip(4, at: position + 16, of: "/data/t-0/00000000000000000000.log")
-        if isCut {
+        if isTruncated {
             try log.truncate(to: 12)
             #expect(log.logEndOffset == 12)
             #expect(try log.isWhole())

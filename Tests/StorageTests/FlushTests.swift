@@ -7,7 +7,7 @@ import Synchronization
 import TestSupport
 import Testing
 
-@Test func onlyWhatWasFlushedIsDurable() throws {
+@Test func onlyFlushedRecordsAreDurable() throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
     let (log, _) = try Log.open(
@@ -129,7 +129,7 @@ import Testing
     #expect(log.durableOffset == 11)
 }
 
-@Test func aFlushThatEndsAfterATruncationCountsForNothing() throws {
+@Test func aFlushThatCompletesAfterATruncationIsIgnored() throws {
     let directory = try TemporaryDirectory()
     let (log, _) = try Log.open(at: directory.path, afterCleanShutdown: false)
     for _ in 0..<5 { try log.append(2, epoch: 1) }
@@ -166,7 +166,7 @@ import Testing
 }
 
 /// D8, S8: on a full disk a change fails atomically, and succeeds once there is space.
-@Test func aFullDiskFailsAppendsWholeAndWorkResumes() throws {
+@Test func aFullDiskFailsAppendsAtomicallyAndRecovers() throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
     let (log, _) = try Log.open(
@@ -297,7 +297,7 @@ func aFullTruncationOnAFullDiskKeepsTheLogOnline(file: String) throws {
     #expect(log.logStartOffset == 50 && log.logEndOffset == 50)
 }
 
-@Test func theFlusherServesAllWhoWaitTogether() async throws {
+@Test func theFlusherBatchesConcurrentRequests() async throws {
     let directory = try TemporaryDirectory()
     let flusher = LogFlusher()
     var logs: [Log] = []

@@ -32,7 +32,7 @@ private struct Bench {
     }
 
     /// Flushes one log, so that the flusher has a latency measurement.
-    func learn() throws {
+    func warmUp() throws {
         try submit([0])
         results.wait(for: 1)
         results.clear()
@@ -88,9 +88,9 @@ private final class Results: Sendable {
     var count: Int { state.withLock { $0.count } }
 }
 
-@Test func manyLogsThatWaitAreSyncedTogether() throws {
+@Test func pendingLogsAreSyncedTogether() throws {
     let bench = try Bench(12)
-    try bench.learn()
+    try bench.warmUp()
     // The epoch files are new too, and are synced before they are renamed.
     try bench.submitAtOnce(2..<12)
     bench.results.wait(for: 12)
@@ -110,7 +110,7 @@ private final class Results: Sendable {
 /// S6, D7: a failed volume sync may have lost any log's data.
 @Test func aFailedSyncOfTheVolumeIsFinalForAll() throws {
     let bench = try Bench(12)
-    try bench.learn()
+    try bench.warmUp()
     try bench.submitAtOnce(2..<12) { $0.operation == "sync volume" ? EIO : nil }
     bench.results.wait(for: 12)
     bench.disk.fail(nil)
@@ -124,9 +124,9 @@ private final class Results: Sendable {
     bench.flusher.stop()
 }
 
-@Test func aVolumeThatTakesLongDoesNotHoldUpTheLogs() throws {
+@Test func aSlowVolumeDoesNotBlockLogFlushes() throws {
     let bench = try Bench(12)
-    try bench.learn()
+    try bench.warmUp()
     let stuck = Gate()
     try bench.submitAtOnce(2..<12) {
         if $0.operation == "sync volume" { stuck.pass() }
@@ -152,17 +152,17 @@ private final class Results: Sendable {
         usleep(chance.withLock { UInt32.random(in: 0...most, using: &$0) })
         return nil
     }
-    let answers = Mutex([Int](repeating: 0, count: 400))
+    let completions = Mutex([Int](repeating: 0, count: 400))
     for number in 0..<400 {
         let log = bench.all[chance.withLock { Int.random(in: 0..<20, using: &$0) }]
         try log.append()
         bench.flusher.submit(log.prepareFlush()) { result in
-            if case .success = result { answers.withLock { $0[number] += 1 } }
+            if case .success = result { completions.withLock { $0[number] += 1 } }
         }
         if number % 8 == 0 { usleep(500) }
     }
     bench.flusher.stop()
-    #expect(answers.withLock { $0 } == [Int](repeating: 1, count: 400))
+    #expect(completions.withLock { $0 } == [Int](repeating: 1, count: 400))
 }
 
 @Test func anErrorOnAnotherThreadFailsTheVolumeSync() throws {
@@ -204,7 +204,7 @@ private final class Results: Sendable {
 }
 
 /// S6: a failed writeback counts as data loss, because no later sync may report it.
-@Test func whatCannotBeWrittenOutTakesTheDirectoryOffline() throws {
+@Test func aFailedWritebackTakesTheDirectoryOffline() throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
     let logs = try LogDirectory.open(directory.path, fileSystem: disk)
@@ -257,7 +257,7 @@ private final class Results: Sendable {
 }
 
 /// A volume sync that waited for other writers does not predict the next.
-@Test func aSlowSyncOfTheVolumeHoldsUpNoLaterOne() {
+@Test func aSlowVolumeSyncDoesNotBlockLaterOnes() {
     var costs = FlushCosts(threads: 2)
     costs.recordLogSync(.milliseconds(1))
     costs.recordVolumeSync(10, .seconds(30), at: .zero)

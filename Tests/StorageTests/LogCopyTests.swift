@@ -75,7 +75,7 @@ struct LogCopyTests {
     }
 
     @Test("The copy reflects concurrent truncation and retention")
-    func changesMeanwhile() throws {
+    func concurrentTruncationAndRetention() throws {
         let temporary = try TemporaryDirectory()
         let old = try open(temporary.path + "/a", on: .local)
         let new = try open(temporary.path + "/b", on: .local)
@@ -101,7 +101,7 @@ struct LogCopyTests {
 
     @Test(
         "A copy with a missing or altered file does not replace the log")
-    func whatIsThereIsLookedAt() throws {
+    func theCopyIsVerifiedBeforeItReplacesTheLog() throws {
         for breaks in ["all", "one"] {
             let disk = SimulatedDisk(seed: 7)
             let (old, new) = (try open("/a", on: disk), try open("/b", on: disk))
@@ -145,7 +145,7 @@ struct LogCopyTests {
 
     @Test(
         "If a failed copy cannot be invalidated, the source directory goes offline")
-    func orderThatCannotBeNoted() throws {
+    func aCopyThatCannotBeInvalidatedFailsTheSourceDirectory() throws {
         let disk = SimulatedDisk(seed: 3)
         let (old, new) = (try open("/a", on: disk), try open("/b", on: disk))
         let log = try makeLog(in: old)
@@ -156,7 +156,7 @@ struct LogCopyTests {
         disk.fail(
             DiskFault(
                 code: EIO, count: .max,
-                concerns: { operation, path in
+                appliesTo: { operation, path in
                     if operation == "rename", path.hasSuffix(".future") {
                         isRenamed.withLock { $0 = true }
                         return false
@@ -207,7 +207,7 @@ struct LogCopyTests {
             let order = try found.map { try $0.identity(of: "t-0")?.order }
             #expect(!found.isEmpty, "seed \(seed), step \(step)")
             #expect(found.count < 2 || order[0] != order[1], "seed \(seed), step \(step)")
-            let verdicts = LogCopyDecision.decisions(
+            let decisions = LogCopyDecision.decisions(
                 for: try found.map { directory in
                     .log(
                         LogCopyDecision.Copy(
@@ -215,7 +215,7 @@ struct LogCopyTests {
                             isWanted: true, isTopicDeleted: false, isLedElsewhere: false,
                             hasRecords: directory.hasRecords("t-0"), hadRecords: true))
                 })
-            let winner = found[try #require(verdicts.firstIndex(of: .use))]
+            let winner = found[try #require(decisions.firstIndex(of: .use))]
             let (survivor, report) = try winner.openLog("t-0", config: smallSegments(400))
             #expect(!report.isCorrupt, "seed \(seed), step \(step): \(report.outcome)")
             #expect(survivor.logEndOffset >= durableEnd, "seed \(seed), step \(step)")

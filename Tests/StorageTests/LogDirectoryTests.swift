@@ -5,7 +5,7 @@ import TestSupport
 import Testing
 
 /// D14, S13: only one process uses a log directory.
-@Test func aDirectoryIsUsedByOneAtATime() throws {
+@Test func aDirectoryIsLockedExclusively() throws {
     let directory = try TemporaryDirectory()
     let first = try LogDirectory.open(directory.path)
     #expect(throws: LogError.inUse(directory: directory.path)) {
@@ -215,7 +215,7 @@ func theNextStartFinishesAnInterruptedDeletion(nameLength: Int) throws {
 
 /// S8: a full disk fails changes as a whole.
 @Test(arguments: [true, false])
-func onAFullDiskADeletedLogStillGivesItsSpaceBack(isOpen: Bool) throws {
+func deletingALogFreesSpaceOnAFullDisk(isOpen: Bool) throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
     let logs = try LogDirectory.open(directory.path, fileSystem: disk)
@@ -245,7 +245,7 @@ func onAFullDiskADeletedLogStillGivesItsSpaceBack(isOpen: Bool) throws {
         try LogDirectory.open(directory.path).checkpoint(of: folder.name) == LogCheckpoint())
 }
 
-@Test func checkpointsAreKeptPerLogAndInKafkasForm() throws {
+@Test func checkpointsAreKeptPerLogInKafkasFormat() throws {
     let directory = try TemporaryDirectory()
     let first = try LogDirectory.open(directory.path)
     var logs: [String: Log] = [:]
@@ -268,7 +268,7 @@ func onAFullDiskADeletedLogStillGivesItsSpaceBack(isOpen: Bool) throws {
     #expect(second.checkpoint(of: "c-0") == LogCheckpoint())
 }
 
-@Test func aTruncationLowersWhatIsKnownFirstAndOlderCheckpointsAreIgnored() throws {
+@Test func aTruncationLowersTheCheckpointFirstAndOlderOnesAreIgnored() throws {
     let directory = try TemporaryDirectory()
     let first = try LogDirectory.open(directory.path)
     let (log, _) = try first.openLog("t-0", config: smallSegments())
@@ -323,7 +323,7 @@ func onAFullDiskADeletedLogStillGivesItsSpaceBack(isOpen: Bool) throws {
 }
 
 /// D5: whatever the checkpoint files say, nothing is lost.
-@Test func checkpointsMayVanishOrLieAndNothingIsLost() throws {
+@Test func missingOrCorruptCheckpointsLoseNoRecords() throws {
     let original = try TemporaryDirectory()
     let logs = try LogDirectory.open(original.path)
     let (log, _) = try logs.openLog("t-0", config: smallSegments())
@@ -335,14 +335,14 @@ func onAFullDiskADeletedLogStillGivesItsSpaceBack(isOpen: Bool) throws {
         "recovery-point-offset-checkpoint", "replication-offset-checkpoint",
         "log-start-offset-checkpoint",
     ] {
-        let lies: [String?] = [
+        let corruptions: [String?] = [
             nil, "", "0\n", "0\n1\nt-0 ", "0\n1\nt-0 99999999999999999999999\n", "0\n1\nt-0 -4\n",
             "7\n1\nt-0 3\n", "0\n1\nt-0 100000\n", "\u{0}\u{0}\u{0}",
         ]
-        for lie in lies {
+        for corruption in corruptions {
             let copy = try original.copy()
-            if let lie {
-                try copy.write(Array(lie.utf8), to: name)
+            if let corruption {
+                try copy.write(Array(corruption.utf8), to: name)
             } else {
                 try copy.remove(name)
             }
@@ -350,8 +350,8 @@ func onAFullDiskADeletedLogStillGivesItsSpaceBack(isOpen: Bool) throws {
             let (log, report) = try logs.openLog("t-0", config: smallSegments())
             // A recovery point or high watermark that is too high is reported as lost records; nothing else has any
             // effect.
-            let isTooHigh = lie == "0\n1\nt-0 100000\n" && !name.hasPrefix("log-start")
-            #expect(report.isCorrupt == isTooHigh, "\(name): \(lie ?? "none")")
+            let isTooHigh = corruption == "0\n1\nt-0 100000\n" && !name.hasPrefix("log-start")
+            #expect(report.isCorrupt == isTooHigh, "\(name): \(corruption ?? "none")")
             #expect(log.logEndOffset == 60)
             #expect(log.logStartOffset == (name.hasPrefix("log-start") ? 0 : 4))
             #expect(try log.isWhole())
@@ -359,7 +359,7 @@ func onAFullDiskADeletedLogStillGivesItsSpaceBack(isOpen: Bool) throws {
     }
 }
 
-@Test func topicIdsAndFoldersAreToldApart() throws {
+@Test func topicIDsAndFoldersAreDistinguished() throws {
     let directory = try TemporaryDirectory()
     let logs = try LogDirectory.open(directory.path)
     let id = TopicID.random()
@@ -405,7 +405,7 @@ func onAFullDiskADeletedLogStillGivesItsSpaceBack(isOpen: Bool) throws {
     #expect(next.hasRecords("t-0") && !next.isEmpty("t-0"))
 }
 
-@Test func aDirectoryThatCannotBeUsedSaysSo() throws {
+@Test func anUnusableDirectoryIsReported() throws {
     let directory = try TemporaryDirectory()
     try directory.write([1], to: "file")
     let error = #expect(throws: LogError.self) {

@@ -36,11 +36,11 @@ struct LogInspectionTests {
         }
     }
 
-    @Test func aLogThatWasClosedAndWrittenToAgainIsSound() throws {
-        for turn: Int64 in 1...3 {
+    @Test func aReopenedAndAppendedLogIsValid() throws {
+        for round: Int64 in 1...3 {
             let directory = try LogDirectory.open(temporary.path)
             let log = try directory.openLog("u-0", config: LogConfig()).0
-            try log.append(size: 60, timestamp: 1_000 * turn)
+            try log.append(size: 60, timestamp: 1_000 * round)
             try directory.closeLog(log)
             try directory.close(clean: true)
         }
@@ -48,7 +48,7 @@ struct LogInspectionTests {
     }
 
     @Test("Finds nothing where nothing is wrong, in a directory or a folder")
-    func sound() throws {
+    func validLog() throws {
         #expect(try findings() == [])
         #expect(try findings("\(temporary.path)/t-0") == [])
         var inspection = LogInspection()
@@ -85,7 +85,7 @@ struct LogInspectionTests {
     }
 
     @Test("Finds indexes and epoch files that are corrupt or from another log")
-    func besideTheBatches() throws {
+    func corruptIndexesAndEpochFiles() throws {
         let name = "t-0/\(try segments[0].dropLast(4))"
         for suffix in [".index", ".timeindex"] {
             let bytes = try temporary.bytes(name + suffix)

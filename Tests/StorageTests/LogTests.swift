@@ -63,7 +63,7 @@ import Testing
     #expect(try log.texts().count == 3)
 }
 
-@Test(arguments: [0, 1 << 20]) func readsKeepToTheirBounds(tailBytes: Int) throws {
+@Test(arguments: [0, 1 << 20]) func readsRespectTheirBounds(tailBytes: Int) throws {
     let directory = try TemporaryDirectory()
     var config = smallSegments(1 << 20)
     config.tailBytes = tailBytes
@@ -92,7 +92,7 @@ import Testing
     }
 }
 
-@Test func theMemoryTailNeverLeavesBatchesOut() throws {
+@Test func theMemoryTailNeverSkipsBatches() throws {
     let directory = try TemporaryDirectory()
     var config = LogConfig()
     config.tailBytes = 2_000
@@ -120,7 +120,7 @@ import Testing
     }
 }
 
-@Test func followersTakeOnlyWhatFollows() throws {
+@Test func followersAcceptOnlyContiguousBatches() throws {
     let directory = try TemporaryDirectory()
     let (leader, _) = try Log.open(
         at: "\(directory.path)/a-0", config: smallSegments(), afterCleanShutdown: false)
@@ -143,9 +143,9 @@ import Testing
     corrupted.setInteger(UInt8(0xaa), at: 70)
     let error = #expect(throws: LogError.self) { try follower.appendAsFollower(corrupted) }
     #expect(error?.code == .corruptMessage)
-    var cut = all
-    cut.moveWriterIndex(to: all.writerIndex - 1)
-    #expect(throws: LogError.self) { try follower.appendAsFollower(cut) }
+    var truncation = all
+    truncation.moveWriterIndex(to: all.writerIndex - 1)
+    #expect(throws: LogError.self) { try follower.appendAsFollower(truncation) }
     #expect(follower.logEndOffset == 0)
 
     #expect(try follower.appendAsFollower(all, leaderEpoch: 4) == 0..<6)
@@ -211,13 +211,13 @@ import Testing
         at: directory.path, config: smallSegments(), afterCleanShutdown: false)
     for _ in 0..<30 { try log.append(3, epoch: 1) }
     try log.flush()
-    for cut: Int64 in [88, 60, 59, 3, 1, 0] {
-        try log.truncate(to: Offset(cut))
-        #expect(log.logEndOffset == Offset(cut / 3 * 3))
+    for truncation: Int64 in [88, 60, 59, 3, 1, 0] {
+        try log.truncate(to: Offset(truncation))
+        #expect(log.logEndOffset == Offset(truncation / 3 * 3))
         #expect(log.durableOffset == log.logEndOffset)
         #expect(try log.isWhole())
         try log.append(3, epoch: 2)
-        #expect(log.durableOffset == Offset(cut / 3 * 3))
+        #expect(log.durableOffset == Offset(truncation / 3 * 3))
         #expect(try log.isWhole())
         let copy = try directory.copy()
         let (reopened, _) = try Log.open(
@@ -279,7 +279,7 @@ import Testing
     try check(again, below: 80)
 }
 
-@Test func recordsBelowTheLogStartAreGoneAndStayGone() throws {
+@Test func recordsBelowTheLogStartStayDeleted() throws {
     let directory = try TemporaryDirectory()
     let disk = try LogDirectory.open(directory.path)
     let (log, _) = try disk.openLog("t-0", config: smallSegments())

@@ -10,7 +10,7 @@ import Testing
     private let properties = MetaProperties(
         clusterID: "c1", nodeID: 3, directoryID: DirectoryID(high: 1, low: 2))
 
-    @Test func whatIsWrittenIsReadBackAndMissingParentsAreMade() throws {
+    @Test func propertiesRoundTripAndMissingParentsAreCreated() throws {
         defer { try? FileManager.default.removeItem(atPath: directory) }
         let nested = directory + "/a/b"
         #expect(try MetaProperties.read(from: nested) == nil)
@@ -21,7 +21,7 @@ import Testing
                 == [".meta.properties.copy", "meta.properties"])
     }
 
-    @Test func oneFlippedBitIsNoticedAndTheCopyCounts() throws {
+    @Test func aBitFlipIsDetectedAndTheCopyIsUsed() throws {
         defer { try? FileManager.default.removeItem(atPath: directory) }
         try properties.write(to: directory)
         let url = URL(fileURLWithPath: directory + "/meta.properties")
@@ -40,7 +40,7 @@ import Testing
         #expect(try MetaProperties.read(from: directory) == properties)
     }
 
-    @Test func aDirectoryOfAnotherNodeOrClusterIsRefusedWithBothNames() throws {
+    @Test func aDirectoryOfAnotherNodeOrClusterIsRejectedWithBothIDs() throws {
         defer { try? FileManager.default.removeItem(atPath: directory) }
         #expect(throws: MetaPropertiesError.notFormatted(directory: directory)) {
             try MetaProperties.check(directory, nodeID: 3)
@@ -57,7 +57,7 @@ import Testing
         #expect("\(other)".contains("cluster c1") && "\(other)".contains("cluster c2"))
     }
 
-    @Test func logsWhoseOwnerIsNotKnownAreNoReasonToFormat() throws {
+    @Test func aDirectoryWithLogsOfAnUnknownOwnerIsNotFormatted() throws {
         defer { try? FileManager.default.removeItem(atPath: directory) }
         let folder = directory + "/t-0"
         try FileManager.default.createDirectory(
@@ -78,13 +78,13 @@ import Testing
             "version=1\ncluster.id=a\nnode.id=x\ndirectory.id=AAAAAAAAAAAAAAAAAAAAAA",
             "version=1\ncluster.id=a\nnode.id=1\ndirectory.id=short",
         ])
-    func aCorruptFileIsRefused(text: String) {
+    func aCorruptFileIsRejected(text: String) {
         #expect(throws: MetaPropertiesError.self) {
             try MetaProperties.parse(Array(text.utf8), path: "meta.properties")
         }
     }
 
-    @Test func aDirectoryThatCannotBeMadeIsNamed() {
+    @Test func theErrorNamesADirectoryThatCannotBeCreated() {
         #expect(
             throws: MetaPropertiesError.failed(
                 path: "/dev/null/x", doing: "make the directory", code: ENOTDIR)

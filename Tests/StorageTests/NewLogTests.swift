@@ -230,7 +230,7 @@ private struct Run {
         }
     }
 
-    @Test("Creating one needs no sync") func makingOneSyncsNothing() throws {
+    @Test("Creating one needs no sync") func creatingALogSyncsNothing() throws {
         let directory = try TemporaryDirectory()
         let disk = FaultyDisk()
         let logs = try LogDirectory.open(directory.path, fileSystem: disk)
@@ -250,7 +250,7 @@ private struct Run {
     }
 
     @Test("Creating one reads nothing, and closing it needs no sync")
-    func onesWithoutRecordsAreCheap() throws {
+    func emptyLogsAreCheap() throws {
         let directory = try TemporaryDirectory()
         let disk = FaultyDisk()
         let logs = try LogDirectory.open(directory.path, fileSystem: disk)
@@ -269,7 +269,7 @@ private struct Run {
 
     /// S7: the folder was never made durable, and the clean-shutdown marker does not imply otherwise.
     @Test("One that was closed without records becomes durable with the first", arguments: 0..<20)
-    func recordsAfterAStopWithout(seed: UInt64) throws {
+    func recordsAppendedAfterAShutdownWhileEmpty(seed: UInt64) throws {
         let disk = SimulatedDisk(seed: seed)
         let first = try LogDirectory.open("/data", fileSystem: disk)
         let id = TopicID(high: 1, low: 1)
@@ -292,7 +292,7 @@ private struct Run {
     }
 
     @Test("One without a readable topic id is discarded, unless it was ever flushed")
-    func onesWithoutAnID() throws {
+    func logsWithoutATopicID() throws {
         let directory = try TemporaryDirectory()
         let logs = try LogDirectory.open(directory.path)
         for (partition, isFlushed) in [(Int32(0), false), (1, true)] {

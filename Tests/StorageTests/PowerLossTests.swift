@@ -112,13 +112,13 @@ struct LogRun {
         model.durable = min(model.durable, Offset(max(low, target - 3)))
         model.checkpointed = min(model.checkpointed, model.durable)
         model.epoch = model.epoch.next
-        let isCut = Offset(target) < log.logEndOffset
+        let isTruncated = Offset(target) < log.logEndOffset
         try log.truncate(to: Offset(target))
         #expect(log.logEndOffset <= Offset(target) && log.logEndOffset > Offset(target - 3))
         model.entries = model.entries.filter { $0.key < log.logEndOffset }
         model.attempts = model.attempts.filter { $0.key < log.logEndOffset }
         // Otherwise a pending log start offset is still valid.
-        if isCut { model.latestStart = log.logStartOffset }
+        if isTruncated { model.latestStart = log.logStartOffset }
     }
 
     mutating func advanceStart() throws {
@@ -135,14 +135,14 @@ struct LogRun {
         let low = log.logStartOffset.rawValue
         guard log.durableOffset.rawValue >= low else { return }
         let limit = Int64.random(in: low...log.durableOffset.rawValue, using: &generator)
-        var survey = log.retentionSnapshot(below: Offset(limit))
+        var snapshot = log.retentionSnapshot(below: Offset(limit))
         try intervene()
         let policy = RetentionPolicy(
             maxAge: Bool.random(using: &generator) ? .milliseconds(10) : nil,
             minBytes: Bool.random(using: &generator)
                 ? Int64.random(in: 0...2_000, using: &generator) : nil)
-        guard let start = try survey.start(by: policy, now: Int64(model.counter)),
-            let start = try log.confirm(start, by: survey), start <= log.durableOffset
+        guard let start = try snapshot.start(by: policy, now: Int64(model.counter)),
+            let start = try log.confirm(start, by: snapshot), start <= log.durableOffset
         else { return }
         #expect(start <= Offset(limit), "seed \(seed)")
         try intervene()
@@ -317,7 +317,7 @@ let logSeeds = Seeds.chosen(usually: 20)
 }
 
 /// Replays a single seed.
-@Test(arguments: 0..<8 as Range<UInt64>) func aRunFollowsFromItsSeedAlone(seed: UInt64) throws {
+@Test(arguments: 0..<8 as Range<UInt64>) func aRunIsDeterministicForItsSeed(seed: UInt64) throws {
     let histories = try (0..<3).map { _ in
         var run = try LogRun(seed: seed)
         try run.go(steps: 120)

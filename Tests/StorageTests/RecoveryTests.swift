@@ -35,17 +35,17 @@ private func logFiles(_ directory: TemporaryDirectory) throws -> [String] {
     let name = "00000000000000000000.log"
     let whole = try directory.bytes(name)
     let last = makeBatch(2, size: 5, from: 8).readableBytes
-    for cut in (whole.count - last)..<whole.count {
+    for tornSize in (whole.count - last)..<whole.count {
         // Either truncated, or at full size with the remaining bytes unwritten.
         for filler in [0, last] {
             let crashed = try TemporaryDirectory()
-            let torn = Array(whole[..<cut]) + [UInt8](repeating: 0, count: filler)
+            let torn = Array(whole[..<tornSize]) + [UInt8](repeating: 0, count: filler)
             // The last byte is a zero itself.
             if torn.starts(with: whole) { continue }
             try crashed.write(torn, to: name)
             let (log, report) = try reopen(
                 crashed, checkpoint: LogCheckpoint(recoveryPoint: 8, highWatermark: 6))
-            #expect(log.logEndOffset == 8, "cut at \(cut)")
+            #expect(log.logEndOffset == 8, "cut at \(tornSize)")
             // An active segment may end in zeros.
             let rest = torn[(whole.count - last)...]
             #expect(
@@ -134,12 +134,12 @@ func knownCorruptionAboveTheCheckpointIsNotTruncated(isGap: Bool) throws {
     try log.markCorrupt(at: base)
     try log.close(clean: false)
     if isGap { try directory.remove(files[2]) } else { try flip(directory, last, at: 100) }
-    let damaged = isGap ? Offset(try #require(Int64(files[2].prefix(20)))) : base
+    let corrupted = isGap ? Offset(try #require(Int64(files[2].prefix(20)))) : base
     let before = try logFiles(directory).map { try directory.bytes($0) }
     for _ in 0..<2 {
         let (again, report) = try reopen(directory)
         #expect(report.isCorrupt)
-        #expect(again.logEndOffset == damaged)
+        #expect(again.logEndOffset == corrupted)
         try again.close(clean: false)
         #expect(try logFiles(directory).map { try directory.bytes($0) } == before)
     }
@@ -160,7 +160,7 @@ func knownCorruptionAboveTheCheckpointIsNotTruncated(isGap: Bool) throws {
     disk.fail(
         DiskFault(
             code: EIO, count: .max,
-            concerns: { operation, path in operation == "read" && path.hasSuffix(name) }))
+            appliesTo: { operation, path in operation == "read" && path.hasSuffix(name) }))
     let (again, report) = try directory.openLog("t-0", config: smallSegments(400))
     guard case .corrupt(at: base, .io) = report.outcome else {
         Issue.record("\(report.outcome)")
@@ -229,7 +229,9 @@ func knownCorruptionAboveTheCheckpointIsNotTruncated(isGap: Bool) throws {
 }
 
 /// D4: corrupt indexes are rebuilt, and reads do not change.
-@Test(arguments: ["index", "timeindex", "both"]) func indexesMayVanishOrLie(which: String) throws {
+@Test(arguments: ["index", "timeindex", "both"]) func missingOrCorruptIndexesAreRebuilt(
+    which: String
+) throws {
     let original = try TemporaryDirectory()
     let (log, _) = try reopen(original)
     for round in 0..<60 { try log.append(3, epoch: 1, timestamp: Int64(round) * 10) }
@@ -244,7 +246,7 @@ func knownCorruptionAboveTheCheckpointIsNotTruncated(isGap: Bool) throws {
     #expect(names.count > 3)
 
     let another = try original.bytes(names[1])
-    let damages: [(TemporaryDirectory, String) throws -> Void] = [
+    let corruptions: [(TemporaryDirectory, String) throws -> Void] = [
         { try $0.remove($1) },
         { try $0.write([], to: $1) },
         { try $0.write(Array(try $0.bytes($1).dropLast(5)), to: $1) },
@@ -252,10 +254,10 @@ func knownCorruptionAboveTheCheckpointIsNotTruncated(isGap: Bool) throws {
         { try $0.write(another, to: $1) },
         { try flip($0, $1, at: 3) },
     ]
-    for (number, damage) in damages.enumerated() {
+    for (number, corrupt) in corruptions.enumerated() {
         for isClean in [true, false] {
             let directory = try original.copy()
-            for name in names { try damage(directory, name) }
+            for name in names { try corrupt(directory, name) }
             let (log, report) = try reopen(
                 directory,
                 checkpoint: LogCheckpoint(recoveryPoint: 170, highWatermark: 170),
@@ -270,7 +272,7 @@ func knownCorruptionAboveTheCheckpointIsNotTruncated(isGap: Bool) throws {
     }
 }
 
-@Test func anIndexKeepsTheIntervalThatItWasMadeWith() throws {
+@Test func anIndexKeepsItsOriginalInterval() throws {
     let directory = try TemporaryDirectory()
     let (log, _) = try reopen(directory)
     for round in 0..<60 { try log.append(3, epoch: 1, timestamp: Int64(round) * 10) }
@@ -293,7 +295,7 @@ func knownCorruptionAboveTheCheckpointIsNotTruncated(isGap: Bool) throws {
 }
 
 /// D4, S11: a corrupt epoch file is rebuilt from the batches.
-@Test func theEpochFileMayVanishOrLie() throws {
+@Test func aMissingOrCorruptEpochFileIsRebuilt() throws {
     let original = try TemporaryDirectory()
     let (log, _) = try reopen(original)
     for round in 0..<60 { try log.append(3, epoch: LeaderEpoch(Int32(round / 15 * 2))) }
@@ -303,24 +305,24 @@ func knownCorruptionAboveTheCheckpointIsNotTruncated(isGap: Bool) throws {
     #expect(
         String(decoding: try original.bytes(name), as: UTF8.self)
             .hasPrefix("0\n4\n0 0\n2 45\n4 90\n6 135\ncrc32c "))
-    let lies = [
+    let corruptions = [
         nil, "", "0\n4\n0 0\n2 45\n4 90\n6 135", "0\n4\n0 0\n2 45\n4 90\n", "garbage",
         "0\n1\n9 5\n", "0\n3\n0 0\n2 45\n4 90\n", "0\n2\n0 0\n6 20\n", "0\n1\n6 900\n",
         "0\n2\n2 0\n1 5\n", "0\n1\n-1 -5\n", "0\n99999999999999999999\n",
     ]
-    for lie in lies {
+    for corruption in corruptions {
         for isClean in [true, false] {
             let directory = try original.copy()
-            if let lie {
-                try directory.write(Array(lie.utf8), to: name)
+            if let corruption {
+                try directory.write(Array(corruption.utf8), to: name)
             } else {
                 try directory.remove(name)
             }
             let (log, report) = try reopen(directory, clean: isClean)
-            #expect(report.rebuiltEpochs || !isClean, "\(lie ?? "none")")
+            #expect(report.rebuiltEpochs || !isClean, "\(corruption ?? "none")")
             for (epoch, end) in expected.enumerated() {
                 #expect(
-                    log.endOffset(for: LeaderEpoch(Int32(epoch))) == end, "\(lie ?? "none")")
+                    log.endOffset(for: LeaderEpoch(Int32(epoch))) == end, "\(corruption ?? "none")")
             }
         }
     }
@@ -376,7 +378,7 @@ func knownCorruptionAboveTheCheckpointIsNotTruncated(isGap: Bool) throws {
     }
 }
 
-@Test func aFileThatCannotBeReadIsNoTornTail() throws {
+@Test func anUnreadableFileIsNotATornTail() throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
     let (log, _) = try Log.open(at: directory.path, fileSystem: disk, afterCleanShutdown: false)
@@ -391,7 +393,7 @@ func knownCorruptionAboveTheCheckpointIsNotTruncated(isGap: Bool) throws {
 }
 
 /// Recovery goes through a segment twice, first for its epochs, and concludes nothing from what a failed read has missed.
-@Test(arguments: 1...2) func readsThatFailForAMomentCostNeitherRecordsNorEpochs(count: Int) throws {
+@Test(arguments: 1...2) func transientReadErrorsLoseNoRecordsOrEpochs(count: Int) throws {
     for failing in 0..<8 {
         let disk = SimulatedDisk(seed: 5)
         func open() throws -> (Log, RecoveryReport) {
@@ -406,11 +408,11 @@ func knownCorruptionAboveTheCheckpointIsNotTruncated(isGap: Bool) throws {
         disk.fail(
             DiskFault(
                 code: EIO, after: failing, count: count,
-                concerns: { operation, path in operation == "read" && path.hasSuffix(".log") }))
+                appliesTo: { operation, path in operation == "read" && path.hasSuffix(".log") }))
         // It may fail to open, or be corrupt if the retry failed too, but its contents must not differ.
         if let (first, report) = try? open() {
-            let isAsItWas = first.logEndOffset == 16 && first.epochs == log.epochs
-            #expect(report.isCorrupt ? count > 1 : isAsItWas, "read \(failing)")
+            let isUnchanged = first.logEndOffset == 16 && first.epochs == log.epochs
+            #expect(report.isCorrupt ? count > 1 : isUnchanged, "read \(failing)")
         }
         disk.fail(nil)
         let (second, last) = try open()
@@ -487,8 +489,8 @@ func knownCorruptionAboveTheCheckpointIsNotTruncated(isGap: Bool) throws {
     }
     // Once the rest is truncated, the log continues there, or wherever the leader says.
     let again = try LogDirectory.open(directory.path)
-    let (damaged, _) = try again.openLog("t-0")
-    try damaged.truncate(to: damaged.logEndOffset)
-    #expect(again.checkpoint(of: "t-0").logStartOffset == damaged.logEndOffset)
-    try damaged.append()
+    let (corrupted, _) = try again.openLog("t-0")
+    try corrupted.truncate(to: corrupted.logEndOffset)
+    #expect(again.checkpoint(of: "t-0").logStartOffset == corrupted.logEndOffset)
+    try corrupted.append()
 }

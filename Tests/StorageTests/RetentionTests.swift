@@ -9,9 +9,9 @@ import Testing
 private func retain(
     _ log: Log, _ policy: RetentionPolicy, now: Int64, below limit: Offset? = nil
 ) throws -> Int {
-    var survey = log.retentionSnapshot(below: limit ?? log.durableOffset)
-    guard let start = try survey.start(by: policy, now: now),
-        let start = try log.confirm(start, by: survey),
+    var snapshot = log.retentionSnapshot(below: limit ?? log.durableOffset)
+    guard let start = try snapshot.start(by: policy, now: now),
+        let start = try log.confirm(start, by: snapshot),
         let ticket = try log.prepareStart(start)
     else { return 0 }
     try ticket.perform()
@@ -68,7 +68,7 @@ struct RetentionTests {
     }
 
     @Test("A younger record keeps everything after it, however old that is")
-    func youngerFirst() throws {
+    func aNewerRecordRetainsLaterSegments() throws {
         let log = try directory.openLog("u-0", config: smallSegments(150)).0
         for time: Int64 in [1_000, 9_000, 1_000, 1_000] {
             try log.append(size: 50, timestamp: time)
@@ -81,7 +81,7 @@ struct RetentionTests {
     }
 
     @Test("Records without a timestamp are as old as their segment's file")
-    func withoutTimes() throws {
+    func withoutTimestamps() throws {
         let log = try directory.openLog("u-0", config: smallSegments(150)).0
         for time: Int64 in [-1, -1, 2_000, -1] { try log.append(size: 50, timestamp: time) }
         try log.flush()
@@ -105,7 +105,7 @@ struct RetentionTests {
     }
 
     @Test("A segment that begins without a timestamp is rolled by the wall clock")
-    func rollWithoutTimes() throws {
+    func rollWithoutTimestamps() throws {
         var config = smallSegments(10_000)
         config.segmentAge = .seconds(5)
         for (folder, time, count) in [("u-0", Int64(-1), 2), ("v-0", 1_000, 1)] {
@@ -119,7 +119,7 @@ struct RetentionTests {
     }
 
     @Test("An idle log empties, and continues at its end offset")
-    func quiet() throws {
+    func idleLog() throws {
         #expect(try retain(log, byAge(5_000), now: 1_000_000) == 10)
         #expect(log.logStartOffset == 10 && log.logEndOffset == 10)
         #expect(try segments(temporary) == [10])
@@ -136,20 +136,20 @@ struct RetentionTests {
 
     @Test("The active segment is kept if it has grown since the snapshot")
     func grown() throws {
-        var survey = log.retentionSnapshot(below: 10)
-        let start = try #require(try survey.start(by: byAge(1), now: 1_000_000))
+        var snapshot = log.retentionSnapshot(below: 10)
+        let start = try #require(try snapshot.start(by: byAge(1), now: 1_000_000))
         #expect(start == 10)
         try log.append(size: 5, timestamp: 1_000_000)
-        #expect(try log.confirm(start, by: survey) == 10)
+        #expect(try log.confirm(start, by: snapshot) == 10)
         try log.append(size: 5, timestamp: 1_000_000)
-        #expect(try log.confirm(start, by: survey) == 10)
+        #expect(try log.confirm(start, by: snapshot) == 10)
         let wide = try directory.openLog("u-0", config: smallSegments(1_000)).0
         try wide.append(timestamp: 1)
         try wide.flush()
-        survey = wide.retentionSnapshot(below: 1)
-        let end = try #require(try survey.start(by: byAge(1), now: 1_000_000))
+        snapshot = wide.retentionSnapshot(below: 1)
+        let end = try #require(try snapshot.start(by: byAge(1), now: 1_000_000))
         try wide.append(timestamp: 1_000_000)
-        #expect(try wide.confirm(end, by: survey) == 0)
+        #expect(try wide.confirm(end, by: snapshot) == 0)
     }
 
     @Test("At least retention.bytes are kept")

@@ -31,7 +31,7 @@ import Testing
     }
 
     @Test("Are restored unchanged, even under another name", arguments: [1, 230, 249])
-    func comeBack(nameLength: Int) throws {
+    func straysAreRestoredUnchanged(nameLength: Int) throws {
         let directory = try TemporaryDirectory()
         let topic = String(repeating: "x", count: nameLength)
         let folder = PartitionFolder(topic: topic, partition: 3)
@@ -114,22 +114,22 @@ import Testing
     @Test("A file without a checksum wins, unless a checkpoint that is as new contradicts it")
     func filesOfEarlierReleases() throws {
         let other = TopicID(high: 8, low: 9)
-        let noted = PartitionMetadata(topicID: id, brokerEpoch: 5)
-        func choose(_ topic: TopicID, _ epoch: Int, _ noted: PartitionMetadata?) -> TopicID? {
+        let stored = PartitionMetadata(topicID: id, brokerEpoch: 5)
+        func choose(_ topic: TopicID, _ epoch: Int, _ stored: PartitionMetadata?) -> TopicID? {
             let text = "version: 0\ntopic_id: \(topic)\nbroker_epoch: \(epoch)\n"
-            return PartitionMetadata.choose(file: Array(text.utf8), checkpointed: noted)?.metadata
+            return PartitionMetadata.choose(file: Array(text.utf8), checkpointed: stored)?.metadata
                 .topicID
         }
         #expect(choose(other, 5, nil) == other)
-        #expect(choose(id, 5, noted) == id)
+        #expect(choose(id, 5, stored) == id)
         // A digit has changed.
-        #expect(choose(other, 5, noted) == id)
+        #expect(choose(other, 5, stored) == id)
         // That release deleted and recreated the topic.
-        #expect(choose(other, 6, noted) == other)
+        #expect(choose(other, 6, stored) == other)
         // A file with a checksum always wins.
         let file = PartitionMetadata(topicID: other, brokerEpoch: 5).encoded
         #expect(
-            PartitionMetadata.choose(file: file, checkpointed: noted)?.metadata.topicID == other)
+            PartitionMetadata.choose(file: file, checkpointed: stored)?.metadata.topicID == other)
         #expect(PartitionMetadata.choose(file: nil, checkpointed: nil) == nil)
     }
 

@@ -116,7 +116,7 @@ import Testing
         #expect(try disk.size(of: marker) == nil)
     }
 
-    @Test func zerosInThePlaceOfRecordsAreCorruptionAfterTheMarker() throws {
+    @Test func zeroedRecordsAreCorruptionAfterTheMarker() throws {
         let (_, log) = try fill(segmentBytes: 10_000)
         let end = log.active.size
         try log.append(2, epoch: 4)

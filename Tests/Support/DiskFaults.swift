@@ -11,17 +11,18 @@ package struct DiskFault: Sendable {
     /// How many fail in a row.
     package var count: Int
     /// Selects the affected calls, including reads, by operation and path.
-    package var concerns: @Sendable (_ operation: String, _ path: String) -> Bool
+    package var appliesTo: @Sendable (_ operation: String, _ path: String) -> Bool
 
     package init(
         code: Int32, after: Int = 0, count: Int = 1,
-        concerns: @escaping @Sendable (_ operation: String, _ path: String) -> Bool = { _, _ in true
+        appliesTo: @escaping @Sendable (_ operation: String, _ path: String) -> Bool = { _, _ in
+            true
         }
     ) {
         self.code = code
         self.after = after
         self.count = count
-        self.concerns = concerns
+        self.appliesTo = appliesTo
     }
 
     /// The device has gone bad: any call fails.
@@ -65,11 +66,11 @@ extension SimulatedDisk {
 
     /// Flips one bit of some file, on disk and in memory, and returns which; `nil` if there is no file.
     package func flipBit(
-        in concerns: (String) -> Bool = { _ in true }
+        in appliesTo: (String) -> Bool = { _ in true }
     ) -> (path: String, position: Int)? {
         state.withLock { state in
             let files = state.all(durable: true).filter {
-                !$0.inode.isDirectory && !$0.inode.durable.isEmpty && concerns($0.path)
+                !$0.inode.isDirectory && !$0.inode.durable.isEmpty && appliesTo($0.path)
             }
             guard let (path, inode) = files.randomElement(using: &state.generator) else {
                 return nil
@@ -99,7 +100,7 @@ extension SimulatedDisk {
 
 extension SimulatedDisk.State {
     mutating func fails(_ operation: String, _ path: String, takesSpace: Bool) -> Int32? {
-        guard var fault, fault.code != ENOSPC || takesSpace, fault.concerns(operation, path)
+        guard var fault, fault.code != ENOSPC || takesSpace, fault.appliesTo(operation, path)
         else { return nil }
         defer { self.fault = fault }
         guard fault.after <= 0 else {

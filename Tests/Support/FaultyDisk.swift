@@ -95,9 +95,9 @@ package final class FaultyDisk: FileSystem, @unchecked Sendable {
     package func fill(_ path: String) {
         fail { call in
             guard call.path.hasPrefix("\(path)/") else { return nil }
-            let needsRoom =
+            let needsSpace =
                 call.operation == "allocate" || call.operation == "write" && call.isOfLogFile
-            return needsRoom ? ENOSPC : nil
+            return needsSpace ? ENOSPC : nil
         }
     }
 
@@ -147,14 +147,14 @@ package final class FaultyDisk: FileSystem, @unchecked Sendable {
     // MARK: Calls
 
     /// Throws if the disk is broken at `path`.
-    fileprivate func checkIsThere(_ operation: String, _ path: String) throws(FileError) {
+    fileprivate func checkIsAvailable(_ operation: String, _ path: String) throws(FileError) {
         let isBroken = condition.withLock { state.brokenPath.map(path.hasPrefix) ?? false }
         if isBroken { throw FileError(operation, path, code: EIO) }
     }
 
     /// Records the call, blocks while it is held, and returns its failure, if any.
     fileprivate func failure(_ operation: String, _ path: String) -> FileError? {
-        do throws(FileError) { try checkIsThere(operation, path) } catch { return error }
+        do throws(FileError) { try checkIsAvailable(operation, path) } catch { return error }
         let call = Call(operation: operation, path: path)
         let rule = condition.withLock {
             state.calls.append("\(operation) \(path.split(separator: "/").last ?? "")")
@@ -191,7 +191,7 @@ package final class FaultyDisk: FileSystem, @unchecked Sendable {
         if let failure = failure(operation, path) { throw failure }
     }
 
-    fileprivate func noteDiskRead() {
+    fileprivate func recordDiskRead() {
         condition.withLock { state.diskReadCount += 1 }
     }
 
@@ -203,22 +203,22 @@ package final class FaultyDisk: FileSystem, @unchecked Sendable {
     }
 
     package func size(of path: String) throws(FileError) -> Int? {
-        try checkIsThere("stat", path)
+        try checkIsAvailable("stat", path)
         return try disk.size(of: path)
     }
 
     package func modificationTime(of path: String) throws(FileError) -> Int64? {
-        try checkIsThere("stat", path)
+        try checkIsAvailable("stat", path)
         return try disk.modificationTime(of: path)
     }
 
     package func contents(of directory: String) throws(FileError) -> [String] {
-        try checkIsThere("list", directory)
+        try checkIsAvailable("list", directory)
         return try disk.contents(of: directory)
     }
 
     package func isDirectory(_ path: String) throws(FileError) -> Bool {
-        try checkIsThere("stat", path)
+        try checkIsAvailable("stat", path)
         return try disk.isDirectory(path)
     }
 
@@ -255,12 +255,12 @@ package final class FaultyDisk: FileSystem, @unchecked Sendable {
     }
 
     package func space(at path: String) throws(FileError) -> FileSystemSpace? {
-        try checkIsThere("stat", path)
+        try checkIsAvailable("stat", path)
         return condition.withLock { state.spaces[path] }
     }
 
     package func lock(_ path: String) throws(FileError) -> (any FileLock)? {
-        try checkIsThere("lock", path)
+        try checkIsAvailable("lock", path)
         return try disk.lock(path)
     }
 
@@ -295,14 +295,14 @@ private final class FaultyFile: File {
     }
 
     func size() throws(FileError) -> Int {
-        try disk.checkIsThere("stat", path)
+        try disk.checkIsAvailable("stat", path)
         return try file.size()
     }
 
     func read(
         into buffer: UnsafeMutableRawBufferPointer, at position: Int
     ) throws(FileError) -> Int {
-        disk.noteDiskRead()
+        disk.recordDiskRead()
         return try readChecked(into: buffer, at: position)
     }
 

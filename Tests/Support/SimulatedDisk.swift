@@ -52,7 +52,7 @@ package final class SimulatedDisk: FileSystem {
         /// A hash of all calls, their bytes, and what each restart kept.
         var history: UInt64 = 0xcbf2_9ce4_8422_2325
 
-        mutating func note(_ bytes: some Sequence<UInt8>) {
+        mutating func addToTrace(_ bytes: some Sequence<UInt8>) {
             // FNV-1a: the same in every process.
             for byte in bytes { history = (history ^ UInt64(byte)) &* 0x100_0000_01b3 }
         }
@@ -88,7 +88,7 @@ package final class SimulatedDisk: FileSystem {
                 inode.names = inode.durableNames
                 inode.keepChanges { isKept(&state) }
                 inode.current = inode.durable
-                state.note(inode.durable)
+                state.addToTrace(inode.durable)
             }
             state.callsLeft = nil
             state.isDown = false
@@ -113,7 +113,7 @@ package final class SimulatedDisk: FileSystem {
         _ body: (inout State) throws(FileError) -> T
     ) throws(FileError) -> T {
         try state.withLock { state throws(FileError) in
-            state.note("\(operation) \(path)\n".utf8)
+            state.addToTrace("\(operation) \(path)\n".utf8)
             Self.trace("\(operation) \(path)")
             if changes, let left = state.callsLeft {
                 state.callsLeft = left - 1
@@ -260,7 +260,7 @@ package final class SimulatedDisk: FileSystem {
         try call(
             operation, path, changes: changes, takesSpace: !bytes.isEmpty, failing: failing
         ) { (state) throws(FileError) in
-            state.note(bytes)
+            state.addToTrace(bytes)
             guard state.boot == boot else { throw FileError(operation, path, code: EBADF) }
             return body(&state)
         }

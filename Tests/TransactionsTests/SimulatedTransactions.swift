@@ -23,9 +23,9 @@ final class SimulatedTransactions {
     private final class Partition {
         let participant: Participant
         var states = ProducerStates()
-        var gate = TransactionGate()
+        var gate = TransactionVerificationCache()
         var leaderEpoch = 0
-        var isAsking = false
+        var isVerifying = false
         var end: Offset = 0
         /// The transaction serial numbers of the records awaiting a marker, and of the committed ones.
         var open: [Int] = []
@@ -82,7 +82,7 @@ final class SimulatedTransactions {
     private var serials = 0
     /// The outcome in the markers of each transaction, by its number.
     private var outcomes: [Int64: Set<Bool>] = [:]
-    private var askedToCommit: Set<Int> = []
+    private var commitRequested: Set<Int> = []
     private(set) var acknowledged: Set<Int> = []
 
     init(seed: UInt64, breaking brokenRule: BrokenRule? = nil) {
@@ -111,7 +111,7 @@ final class SimulatedTransactions {
         }
         if committed.count < partitions[0].committed.count { return "T1: a record is duplicated" }
         if !acknowledged.isSubset(of: committed) { return "T6: a commit is lost" }
-        if !committed.isSubset(of: askedToCommit) {
+        if !committed.isSubset(of: commitRequested) {
             return "T8: an uncommitted transaction is visible"
         }
         return nil
@@ -133,7 +133,7 @@ final class SimulatedTransactions {
         if chance(rates.coordinator) { changeCoordinator() }
         if chance(rates.leader) {
             let partition = partitions[chance(50) ? 0 : 1]
-            (partition.gate, partition.isAsking) = (TransactionGate(), false)
+            (partition.gate, partition.isVerifying) = (TransactionVerificationCache(), false)
             partition.leaderEpoch += 1
         }
         producers.removeAll { $0.step == .dead }
@@ -151,11 +151,11 @@ final class SimulatedTransactions {
 
     // MARK: The coordinator
 
-    private func ask(
+    private func sendRequest(
         _ request: TransactionRequest,
-        _ answer: @escaping (Result<TransactionResponse, Failure>) -> Void
+        _ reply: @escaping (Result<TransactionResponse, Failure>) -> Void
     ) {
-        calls.append(answer)
+        calls.append(reply)
         take(
             coordinator.perform(
                 request, for: "t", PendingRequestID(UInt64(calls.count - 1)), at: time))
@@ -245,9 +245,9 @@ final class SimulatedTransactions {
     /// - Parameter reply: receives whether the record was appended; not called if the producer must retry.
     private func write(
         _ serial: Int, _ sequence: Int32, by producer: ProducerEpoch, to partition: Partition,
-        _ answer: @escaping (Bool) -> Void
+        _ reply: @escaping (Bool) -> Void
     ) {
-        let entry = TransactionGate.Entry(
+        let entry = TransactionVerificationCache.Entry(
             transactionalID: "t", producer: producer, participant: partition.participant)
         func append() {
             var builder = RecordBatchBuilder(isTransactional: true)
@@ -257,42 +257,42 @@ final class SimulatedTransactions {
             builder.append(key: nil as [UInt8]?, value: [1] as [UInt8], timestamp: 0)
             guard let header = try? RecordBatchHeader(builder.finish(), at: 0),
                 let admission = try? partition.states.admit([header], logEnd: partition.end)
-            else { return answer(false) }
+            else { return reply(false) }
             if admission.duplicates == 0 {
                 partition.append(header)
                 partition.open.append(serial)
             }
-            answer(true)
+            reply(true)
         }
         if partition.gate.number(of: entry) != nil { return append() }
         // The partition occasionally verifies again, as after a timeout.
-        guard !partition.isAsking else {
+        guard !partition.isVerifying else {
             if chance(10) {
-                (partition.gate, partition.isAsking, partition.leaderEpoch) = (
-                    TransactionGate(), false, partition.leaderEpoch + 1
+                (partition.gate, partition.isVerifying, partition.leaderEpoch) = (
+                    TransactionVerificationCache(), false, partition.leaderEpoch + 1
                 )
             }
             return
         }
-        partition.isAsking = true
+        partition.isVerifying = true
         partition.gate.startVerification(for: entry)
-        var isAnswered = false
+        var hasResponded = false
         let leaderEpoch = partition.leaderEpoch
         send { [self] in
-            ask(
+            sendRequest(
                 keepsEpoch
                     ? .verify(entry.participant, by: producer)
                     : .add([entry.participant], by: producer)
             ) { [self] result in
                 send { [self] in
-                    guard !isAnswered, leaderEpoch == partition.leaderEpoch else { return }
-                    (isAnswered, partition.isAsking) = (true, false)
+                    guard !hasResponded, leaderEpoch == partition.leaderEpoch else { return }
+                    (hasResponded, partition.isVerifying) = (true, false)
                     if brokenRule == .overtakenAnswersCount {
                         partition.gate.startVerification(for: entry)
                     }
                     partition.gate.completeVerification(
                         for: entry, number: try? result.get().number)
-                    if case .failure = result { return answer(false) }
+                    if case .failure = result { return reply(false) }
                     if partition.gate.number(of: entry) != nil { append() }
                 }
             }
@@ -319,9 +319,9 @@ final class SimulatedTransactions {
         }
         func call(_ request: TransactionRequest, then next: @escaping (ProducerEpoch) -> Void) {
             let deliver = { [self] in
-                ask(request) { result in
+                sendRequest(request) { result in
                     switch result {
-                    case .success(let answer): next(answer.producer)
+                    case .success(let reply): next(reply.producer)
                     case .failure(let error) where error.isRetriable: break
                     case .failure(let error):
                         go(to: error.code == .producerFenced ? .dead : .initialize)
@@ -352,7 +352,7 @@ final class SimulatedTransactions {
             }
         case (.end(let commits), let identity?):
             if chance(rates.givingUp) { return go(to: .initialize) }
-            if commits { askedToCommit.insert(serial) }
+            if commits { commitRequested.insert(serial) }
             call(
                 keepsEpoch
                     ? .endInSameEpoch(commits: commits, by: identity)

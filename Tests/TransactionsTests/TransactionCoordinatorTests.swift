@@ -10,31 +10,33 @@ private struct Fixture {
     var time = CoordinatorTime(now: .zero, wallClock: 1_000)
     var log: [StoredRecord] = []
     var markers: [Markers] = []
-    var answers: [UInt64: Result<TransactionResponse, Failure>] = [:]
+    var responses: [UInt64: Result<TransactionResponse, Failure>] = [:]
     var calls: UInt64 = 0
     var spareID: Int64 = 100
 
     mutating func take(_ output: TransactionOutput) {
         log += output.records
         markers += output.markers
-        for (call, result) in output.responses { answers[call.number] = result }
+        for (call, result) in output.responses { responses[call.number] = result }
     }
 
     /// `nil` while the request waits.
-    mutating func ask(_ request: TransactionRequest) -> Result<TransactionResponse, Failure>? {
+    mutating func sendRequest(_ request: TransactionRequest) -> Result<
+        TransactionResponse, Failure
+    >? {
         calls += 1
         take(coordinator.perform(request, for: "t", PendingRequestID(calls), at: time))
-        return answers[calls]
+        return responses[calls]
     }
 
     @discardableResult
     mutating func perform(_ request: TransactionRequest) throws -> ProducerEpoch {
-        let answer = ask(request)
-        return try #require(answer).get().producer
+        let response = sendRequest(request)
+        return try #require(response).get().producer
     }
 
-    mutating func refusal(_ request: TransactionRequest) -> ErrorCode? {
-        if case .failure(let error)? = ask(request) { error.code } else { nil }
+    mutating func rejection(_ request: TransactionRequest) -> ErrorCode? {
+        if case .failure(let error)? = sendRequest(request) { error.code } else { nil }
     }
 
     mutating func initialization(resuming producer: ProducerEpoch? = nil) -> TransactionRequest {
@@ -100,14 +102,14 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
         bench.writeMarkers()
         try bench.perform(.add([first], by: next))
         let again = try bench.perform(commit(producer))
-        let refusals = [
-            bench.refusal(.end(commits: false, by: producer, spareID: nil)),
-            bench.refusal(.add([first], by: producer)),
-            bench.refusal(bench.initialization(resuming: producer)),
+        let rejections = [
+            bench.rejection(.end(commits: false, by: producer, spareID: nil)),
+            bench.rejection(.add([first], by: producer)),
+            bench.rejection(bench.initialization(resuming: producer)),
         ]
         #expect(
             again == next
-                && refusals == [.invalidTransactionState, .invalidProducerEpoch, .producerFenced])
+                && rejections == [.invalidTransactionState, .invalidProducerEpoch, .producerFenced])
         #expect(bench.state == "Ongoing" && bench.markers.isEmpty)
     }
 
@@ -128,14 +130,15 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
     func fencing() throws {
         var bench = Fixture()
         let zombie = try bench.open()
-        let early = bench.ask(bench.initialization())
+        let early = bench.sendRequest(bench.initialization())
         #expect(early == nil && bench.markers.map(\.decision.commits) == [false])
         bench.writeMarkers()
-        let heir = try #require(bench.answers[bench.calls]).get().producer
-        let refusals = [
-            bench.refusal(commit(zombie)), bench.refusal(bench.initialization(resuming: zombie)),
+        let successor = try #require(bench.responses[bench.calls]).get().producer
+        let rejections = [
+            bench.rejection(commit(zombie)),
+            bench.rejection(bench.initialization(resuming: zombie)),
         ]
-        #expect(heir.epoch > zombie.epoch && refusals == [.producerFenced, .producerFenced])
+        #expect(successor.epoch > zombie.epoch && rejections == [.producerFenced, .producerFenced])
     }
 
     @Test("T12, E8: a transaction is aborted at its timeout, also after a failover")
@@ -147,8 +150,8 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
         #expect(bench.state == "Ongoing")
         bench.wait(.seconds(1))
         bench.writeMarkers()
-        let refusal = bench.refusal(commit(producer))
-        #expect(bench.state == "CompleteAbort" && refusal == .invalidProducerEpoch)
+        let rejection = bench.rejection(commit(producer))
+        #expect(bench.state == "CompleteAbort" && rejection == .invalidProducerEpoch)
         let next = try bench.perform(.end(commits: false, by: producer, spareID: nil))
         #expect(next.epoch == producer.epoch + 1)
         // It may reinitialize, and a retry gets the same response.
@@ -160,31 +163,31 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
     @Test func theNextTransactionWaitsForTheLastOneButNotForEver() throws {
         var bench = Fixture()
         let next = try bench.perform(commit(try bench.open()))
-        let early = bench.ask(.add([first], by: next))
+        let early = bench.sendRequest(.add([first], by: next))
         bench.wait(TransactionCoordinator.parkTimeout)
-        guard case .failure(let error)? = bench.answers[bench.calls] else {
+        guard case .failure(let error)? = bench.responses[bench.calls] else {
             throw CancellationError()
         }
         #expect(early == nil && error.code == .concurrentTransactions)
-        _ = bench.ask(.add([first], by: next))
+        _ = bench.sendRequest(.add([first], by: next))
         bench.writeMarkers()
-        #expect(bench.state == "Ongoing" && bench.answers[bench.calls] != nil)
+        #expect(bench.state == "Ongoing" && bench.responses[bench.calls] != nil)
     }
 
-    @Test func inKafkasFirstFormTheEpochStays() throws {
+    @Test func transactionVersion1KeepsTheEpoch() throws {
         var bench = Fixture()
         let producer = try bench.open()
         try bench.perform(.verify(first, by: producer))
-        let stranger = bench.refusal(.verify(.group("g"), by: producer))
+        let unregisteredError = bench.rejection(.verify(.group("g"), by: producer))
         let same = try bench.perform(.endInSameEpoch(commits: true, by: producer))
         #expect(same == producer && bench.markers.map(\.decision.keepsEpoch) == [true])
         bench.writeMarkers()
         try bench.perform(.endInSameEpoch(commits: true, by: producer))
-        let refusals = [
-            stranger, bench.refusal(.endInSameEpoch(commits: false, by: producer)),
-            bench.refusal(.verify(first, by: producer)),
+        let rejections = [
+            unregisteredError, bench.rejection(.endInSameEpoch(commits: false, by: producer)),
+            bench.rejection(.verify(first, by: producer)),
         ]
-        #expect(refusals.allSatisfy { $0 == .invalidTransactionState })
+        #expect(rejections.allSatisfy { $0 == .invalidTransactionState })
     }
 
     @Test func aProducerGetsAnotherIDWhenItsEpochsAreUsedUp() throws {
@@ -202,15 +205,15 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
 
     @Test func invalidRequestsAreRejectedAndChangeNothing() throws {
         var bench = Fixture()
-        var refusals = [
-            bench.refusal(commit(ProducerEpoch(id: 1, epoch: 0))), bench.refusal(.abort),
-            bench.refusal(.initialize(timeout: .seconds(901), resuming: nil, spareID: 1)),
+        var rejections = [
+            bench.rejection(commit(ProducerEpoch(id: 1, epoch: 0))), bench.rejection(.abort),
+            bench.rejection(.initialize(timeout: .seconds(901), resuming: nil, spareID: 1)),
         ]
         #expect(bench.log.isEmpty)
         let producer = try bench.perform(bench.initialization())
-        refusals += [bench.refusal(commit(producer)), bench.refusal(.abort)]
+        rejections += [bench.rejection(commit(producer)), bench.rejection(.abort)]
         #expect(
-            refusals == [
+            rejections == [
                 .invalidProducerIDMapping, .transactionalIDNotFound, .invalidTransactionTimeout,
                 .invalidTransactionState,
                 .invalidTransactionState,

@@ -82,7 +82,7 @@ struct TransactionLimitTests {
         #expect(ids.usedBytes == 0)
     }
 
-    @Test mutating func idsThatWereIdleForADayMakeRoomForTheirOwner() throws {
+    @Test mutating func idsIdleForADayAreEvictedForTheirOwner() throws {
         try initialize("alice's", by: alice)
         let producer = try initialize("open", by: mallory)
         try perform(.add(partitions(1), by: producer), for: "open", by: mallory)
@@ -112,8 +112,8 @@ struct TransactionLimitTests {
     @Test mutating func participantsThatDoNotFitAreRefusedWithARetriableError() throws {
         let producer = try initialize("t", by: mallory)
         let request = TransactionRequest.add(partitions(1_000), by: producer)
-        let refusal = code { try perform(request, for: "t", by: mallory) }
-        #expect(refusal == .throttlingQuotaExceeded && open.usedBytes == 0)
+        let rejection = code { try perform(request, for: "t", by: mallory) }
+        #expect(rejection == .throttlingQuotaExceeded && open.usedBytes == 0)
         #expect(coordinator.transactions["t"]?.phase == .empty)
     }
 

@@ -16,7 +16,7 @@ import Testing
     }
 
     @Test(arguments: SimulatedTransactions.BrokenRule.allCases)
-    func aRuleThatIsBrokenIsFound(_ rule: SimulatedTransactions.BrokenRule) {
+    func brokenRuleIsFound(_ rule: SimulatedTransactions.BrokenRule) {
         #expect(
             (1...300).contains { SimulatedTransactions(seed: $0, breaking: rule).run() != nil })
     }

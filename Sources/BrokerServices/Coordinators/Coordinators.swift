@@ -12,8 +12,8 @@ import Synchronization
 /// The coordinator is the leader of the internal partition that the name hashes to.
 package final class Coordinators<State: CoordinatedState>: Sendable {
     package enum Location: Sendable {
-        case here(CoordinatorPartition<State>)
-        case elsewhere(BrokerRegistration)
+        case local(CoordinatorPartition<State>)
+        case remote(BrokerRegistration)
     }
 
     private enum Search {
@@ -128,9 +128,9 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
         let end = end ?? call.eventLoop.now + Self.lookupTimeout
         let found: ServiceCall<Location> = call.step { location throws(Failure) in
             switch location {
-            case .here(let partition):
+            case .local(let partition):
                 try here(partition)
-            case .elsewhere(let broker):
+            case .remote(let broker):
                 let part: ServiceCall<Response> = call.part { result in
                     guard case .failure(let error) = result,
                         error.code == .notCoordinator || error.isUnprocessed,
@@ -158,7 +158,7 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
         find(
             name,
             call.converting { [self] location throws(Failure) in
-                if case .elsewhere(let broker) = location { return broker }
+                if case .remote(let broker) = location { return broker }
                 guard let broker = metadata.current.brokers[local] else {
                     throw Failure(
                         .coordinatorNotAvailable,
@@ -204,14 +204,14 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
                         + "retry when one of its replicas is online"))
         }
         if leader == local {
-            return self[number].map { .found(.here($0)) } ?? .notYet(loadInProgress)
+            return self[number].map { .found(.local($0)) } ?? .notYet(loadInProgress)
         }
         guard let broker = image.brokers[leader] else {
             return .notYet(
                 Failure(.coordinatorNotAvailable, "broker \(leader) is no longer registered"))
         }
         guard mayBeElsewhere else { throw Self.coordinated(by: broker) }
-        return .found(.elsewhere(broker))
+        return .found(.remote(broker))
     }
 
     private var loadInProgress: Failure {

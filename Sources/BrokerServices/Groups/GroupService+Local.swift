@@ -13,7 +13,7 @@ extension GroupService {
     }
 
     /// Serves the call if this broker coordinates the group, and otherwise fails it with `NOT_COORDINATOR`.
-    package func serveHere<Response>(
+    package func serveLocally<Response>(
         _ operation: GroupOperation, _ group: String, _ call: ServiceCall<Response>,
         _ serve: @escaping (GroupPartition, ServiceCall<Response>) -> Void
     ) {
@@ -21,8 +21,8 @@ extension GroupService {
             from: call.caller, on: call.eventLoop, deadline: call.deadline
         ) { result in
             switch result {
-            case .success(.here(let partition)): serve(partition, call)
-            case .success(.elsewhere(let broker)):
+            case .success(.local(let partition)): serve(partition, call)
+            case .success(.remote(let broker)):
                 call.fail(Coordinators<CoordinatedGroups>.coordinated(by: broker))
             case .failure(let error): call.fail(error)
             }
@@ -32,13 +32,13 @@ extension GroupService {
     }
 
     /// Like `serveHere` for several groups; `serve` gets each group's index, and the results keep that order.
-    package func serveAllHere<Response>(
+    package func serveAllLocally<Response>(
         _ operation: GroupOperation, _ groups: [String],
         _ call: ServiceCall<[Result<Response, Failure>]>,
         _ serve: @escaping (Int, GroupPartition, ServiceCall<Response>) -> Void
     ) {
         call.performParts(count: groups.count) { index, part in
-            self.serveHere(operation, groups[index], part) { partition, part in
+            self.serveLocally(operation, groups[index], part) { partition, part in
                 serve(index, partition, part)
             }
         }
@@ -71,12 +71,13 @@ extension GroupService {
             timer.cancel()
             part.cancel()
         }
-        serveHere(.participate, group, part) { partition, part in partition.perform(part, input) }
+        serveLocally(.participate, group, part) { partition, part in partition.perform(part, input)
+        }
     }
 
     /// Serves a ConsumerGroupHeartbeat request (KIP-848).
     package func heartbeat(_ member: MemberHeartbeat, _ call: ServiceCall<GroupResponse>) {
-        serveHere(.participate, member.group, call) { [self] partition, call in
+        serveLocally(.participate, member.group, call) { [self] partition, call in
             partition.serve(call) { [self] groups throws(Failure) in
                 try authorize(member, at: groups.coordinator, of: call.caller)
                 try groups.perform(call) { .heartbeat(member, $0) }

@@ -54,7 +54,8 @@ package struct ProduceRequest: PartitionRequest {
             replica.eventLoop.runNow {
                 // T9: append only once the coordinator confirms that the partition is in the open transaction.
                 replica.verifyTransaction(producer, of: id) { entry, confirmation in
-                    transactions.enlist(entry, adds: options.addsPartition, confirmation)
+                    transactions.addOrVerifyParticipant(
+                        entry, adds: options.addsPartition, confirmation)
                 } then: { rejection in
                     guard let rejection else { return append(to: replica, call) }
                     replica.producers.rejected(batches, of: call.caller.principal, with: rejection)

@@ -9,7 +9,7 @@ package struct RelayedRoute {
     package enum Step: Equatable {
         /// If `selectsReplica`, the fetch carries this broker's rack, and the leader may name a replica instead of
         /// returning records.
-        case leader(asks: Bool)
+        case leader(selectsReplica: Bool)
         case replica(NodeID)
     }
 
@@ -27,9 +27,9 @@ package struct RelayedRoute {
     package init(prefersNearby: Bool) { self.prefersNearby = prefersNearby }
 
     package func next(now: NIODeadline) -> Step {
-        guard prefersNearby else { return .leader(asks: false) }
-        if now >= nextSelection { return .leader(asks: true) }
-        return replica.map { .replica($0) } ?? .leader(asks: false)
+        guard prefersNearby else { return .leader(selectsReplica: false) }
+        if now >= nextSelection { return .leader(selectsReplica: true) }
+        return replica.map { .replica($0) } ?? .leader(selectsReplica: false)
     }
 
     /// Records the leader's preferred read replica; `nil` if the leader serves the fetches itself.

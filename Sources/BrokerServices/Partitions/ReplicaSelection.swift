@@ -34,8 +34,9 @@ struct ReplicaSelection {
             return draw(from: followers.filter { $0.rack == rack }, reader) { _ in 1 }
         case .adaptive:
             let all = [leader] + followers
-            let near = all.filter { $0.rack == rack }
-            return draw(from: near.isEmpty && isOverloaded ? all : near, reader) { candidate in
+            let sameRack = all.filter { $0.rack == rack }
+            return draw(from: sameRack.isEmpty && isOverloaded ? all : sameRack, reader) {
+                candidate in
                 1 / (Double(max(0, candidate.servedBytes)) + Self.idleBytes)
             }
         }

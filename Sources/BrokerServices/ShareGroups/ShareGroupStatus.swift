@@ -87,10 +87,10 @@ struct ShareGroupStatus: Sendable {
                 "consumers have acquired the maximum of \(SharePartition.maxAcquired) records and acknowledge none; "
                     + "run `millrace group describe \(group)` to see which consumers to check"
             )
-        case .heldKey(let offset, let worker):
+        case .heldKey(let offset, let consumer):
             return (
                 .heldKey,
-                "consumer '\(worker)' has held offset \(offset) for over an hour, blocking later records with its key; "
+                "consumer '\(consumer)' has held offset \(offset) for over an hour, blocking later records with its key; "
                     + "stop that consumer if it hangs; `millrace group describe \(group)` shows what else it holds"
             )
         case .readFailure(let reason):

@@ -9,8 +9,8 @@ import SwiftProtobuf
 package import Transactions
 
 extension BrokerPeers: TransactionPeers {
-    package func enlist(
-        _ entry: TransactionGate.Entry, adds: Bool, at coordinator: BrokerRegistration,
+    package func addOrVerifyParticipant(
+        _ entry: TransactionVerificationCache.Entry, adds: Bool, at coordinator: BrokerRegistration,
         _ call: ServiceCall<Int64>
     ) {
         let request = WireEnlistRequest.with {

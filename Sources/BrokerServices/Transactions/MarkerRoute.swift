@@ -9,8 +9,8 @@ package import Transactions
 /// Sends transaction requests to other brokers.
 package protocol TransactionPeers: Sendable {
     /// Responds with the number of the open transaction.
-    func enlist(
-        _ entry: TransactionGate.Entry, adds: Bool, at coordinator: BrokerRegistration,
+    func addOrVerifyParticipant(
+        _ entry: TransactionVerificationCache.Entry, adds: Bool, at coordinator: BrokerRegistration,
         _ call: ServiceCall<Int64>)
     func write(
         _ marker: Marker, in leaderEpoch: LeaderEpoch, at broker: BrokerRegistration,
@@ -55,7 +55,7 @@ package struct MarkerRoute: Sendable {
             groups.serve(group, call) { groups throws(Failure) in
                 let producerID = marker.decision.producer.id
                 guard
-                    groups.admission.gate.end(
+                    groups.admission.cache.end(
                         producerID: producerID, in: marker.participant, number: marker.number)
                 else { return call.succeed(()) }
                 try groups.perform(call.converting { _ in }) {

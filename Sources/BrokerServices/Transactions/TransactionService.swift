@@ -121,7 +121,7 @@ package final class TransactionService: Sendable {
         _ id: String, timeout: Duration, resuming producer: ProducerEpoch?,
         _ call: ServiceCall<TransactionResponse>
     ) {
-        withSpareID(for: id, call) { [self] spare in
+        withSpareProducerID(for: id, call) { [self] spare in
             perform(
                 .initialize(timeout: timeout, resuming: producer, spareID: spare), for: id, call)
         }
@@ -135,12 +135,12 @@ package final class TransactionService: Sendable {
         guard producer.isExhausted else {
             return perform(.end(commits: commits, by: producer, spareID: nil), for: id, call)
         }
-        withSpareID(for: id, call) { [self] spare in
+        withSpareProducerID(for: id, call) { [self] spare in
             perform(.end(commits: commits, by: producer, spareID: spare), for: id, call)
         }
     }
 
-    private func withSpareID(
+    private func withSpareProducerID(
         for id: String, _ call: ServiceCall<TransactionResponse>, _ next: @escaping (Int64) -> Void
     ) {
         if let denial = denial(.write(id: id), of: call.caller) { return call.fail(denial) }
@@ -159,7 +159,9 @@ package final class TransactionService: Sendable {
     /// Asks the coordinator for the number of the open transaction that includes the entry's participant.
     ///
     /// - Parameter adds: whether to add the participant, starting a transaction if necessary.
-    package func enlist(_ entry: TransactionGate.Entry, adds: Bool, _ call: ServiceCall<Int64>) {
+    package func addOrVerifyParticipant(
+        _ entry: TransactionVerificationCache.Entry, adds: Bool, _ call: ServiceCall<Int64>
+    ) {
         let request: TransactionRequest =
             adds
             ? .add([entry.participant], by: entry.producer)
@@ -167,7 +169,7 @@ package final class TransactionService: Sendable {
         coordinators.serve(entry.transactionalID, call) { state throws(Failure) in
             try state.perform(request, for: entry.transactionalID, call.converting { $0.number })
         } elsewhere: { [peers] broker, call in
-            peers.enlist(entry, adds: adds, at: broker, call)
+            peers.addOrVerifyParticipant(entry, adds: adds, at: broker, call)
         }
     }
 
@@ -179,13 +181,13 @@ package final class TransactionService: Sendable {
         if let denial = denial(.commitOffsets(id: id, group: request.group), of: call.caller) {
             return call.fail(denial)
         }
-        let entry = TransactionGate.Entry(
+        let entry = TransactionVerificationCache.Entry(
             transactionalID: id, producer: producer, participant: .group(request.group))
         groups.serve(request.group, call) { [self] groups throws(Failure) in
             try checkGroupName(request.group)
             let log = groups.log
             groups.admission.admit(entry) { completion in
-                self.enlist(
+                self.addOrVerifyParticipant(
                     entry, adds: adds,
                     ServiceCall(node: self, on: log.replica.eventLoop, completion))
             } then: { result in

@@ -66,11 +66,11 @@ extension Consumer {
             } else {
                 progress.finishOutstanding()
             }
-            let isEverything = offsets == nil
+            let commitsAll = offsets == nil
             let wanted = offsets ?? progress.finished()
             // Enqueue the commit before the loop learns that partitions are idle, so that it precedes their release.
             core.eventLoop.execute {
-                membership.commit(wanted, isEverything: isEverything, done: done)
+                membership.commit(wanted, commitsAll: commitsAll, done: done)
             }
         }
     }

@@ -12,10 +12,10 @@ enum KeepAlivePolicy {
     static let longest = TimeAmount.seconds(8)
 
     /// Returns the ping interval after an idle time, or `nil` if no ping is needed yet.
-    static func interval(afterIdle quiet: TimeAmount) -> TimeAmount? {
-        guard quiet >= shortest else { return nil }
-        let growing = max(shortest, min(.nanoseconds(quiet.nanoseconds / 2), normal))
-        return max(growing, min(.nanoseconds(quiet.nanoseconds / 10), longest))
+    static func interval(afterIdle idleTime: TimeAmount) -> TimeAmount? {
+        guard idleTime >= shortest else { return nil }
+        let growing = max(shortest, min(.nanoseconds(idleTime.nanoseconds / 2), normal))
+        return max(growing, min(.nanoseconds(idleTime.nanoseconds / 10), longest))
     }
 
     /// Returns how long a follower may be unresponsive before the consumer falls back to the leader, which is cheap.

@@ -9,12 +9,12 @@ extension GroupMembership {
     /// - Parameter isEverything: Whether the offsets represent all delivered records, so that any lost partition with
     ///   uncommitted records fails the commit.
     func commit(
-        _ offsets: [GroupOffset], isEverything: Bool = false,
+        _ offsets: [GroupOffset], commitsAll: Bool = false,
         done: @escaping OffsetCommitQueue.Completion
     ) {
         guard !hasLeft else { return done(.failure(.closed)) }
         let outdated = Set(offsets.lazy.filter(isOutdated).map(\.topicPartition))
-        let lost = isEverything ? outdated.union(takeLostUncommitted()) : outdated
+        let lost = commitsAll ? outdated.union(takeLostUncommitted()) : outdated
         let current = offsets.filter { !outdated.contains($0.topicPartition) }
         let outcome =
             lost.isEmpty

@@ -31,7 +31,7 @@ final class PartitionSendState: @unchecked Sendable {
     let queueID: RecordAccumulator.QueueID
     let topic: String
     var partition: Int32 { queueID.partition }
-    var window = SendWindow<Batch>()
+    var window = InFlightBatches<Batch>()
 
     private(set) var phase = Phase.sending
     /// Incremented with each phase, so that callbacks of earlier phases are ignored.
@@ -61,7 +61,7 @@ final class PartitionSendState: @unchecked Sendable {
         // The accumulator has blocked the partition until its capacity is set again.
         lastCapacity.capacity = .blocked
         let entries = batches.map { batch in
-            SendWindow.Entry(
+            InFlightBatches.Entry(
                 Batch(
                     bytes: RecordBatches.compressing(batch.encoded, with: compression),
                     accountedBytes: batch.bytes, generation: batch.generation,

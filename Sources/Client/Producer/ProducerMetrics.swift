@@ -90,7 +90,8 @@ final class ProducerMeter: Sendable {
     func recordRetry() { state.withLock { $0.retries += 1 } }
 
     func recordResult(
-        _ entry: SendWindow<PartitionSendState.Batch>.Entry, _ result: Result<Int64, MillraceError>,
+        _ entry: InFlightBatches<PartitionSendState.Batch>.Entry,
+        _ result: Result<Int64, MillraceError>,
         now: NIODeadline
     ) {
         state.withLock { metrics in

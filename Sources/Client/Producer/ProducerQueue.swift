@@ -40,7 +40,7 @@ final class ProducerQueue: Sendable {
             batchBytes: configuration.batchBytes, linger: .init(configuration.linger),
             maxRequestBytes: configuration.maxRequestBytes,
             maxRequestBatches: configuration.usesIdempotence
-                ? SendWindow<PartitionSendState.Batch>.maxCount : .max,
+                ? InFlightBatches<PartitionSendState.Batch>.maxCount : .max,
             bufferBytes: configuration.bufferBytes,
             partitioning: configuration.partitioner.partitioning)
         partitioner = configuration.partitioner

@@ -208,7 +208,7 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
         _ state: PartitionSendState, _ request: Int, _ result: Result<ByteBuffer, Failure>,
         by address: BrokerAddress
     ) {
-        let response: SendWindow<PartitionSendState.Batch>.Response
+        let response: InFlightBatches<PartitionSendState.Batch>.Response
         var failure: Failure?
         do throws(Failure) {
             response = .appended(try Self.baseOffset(in: try result.get()))
@@ -258,7 +258,7 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
     /// Classifies the error of a produce request.
     private static func response(
         _ error: Failure, isIdempotent: Bool
-    ) -> SendWindow<PartitionSendState.Batch>.Response {
+    ) -> InFlightBatches<PartitionSendState.Batch>.Response {
         if isIdempotent {
             switch error.code {
             case .outOfOrderSequenceNumber, .unknownProducerID, .invalidProducerEpoch:
@@ -427,7 +427,7 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
     }
 
     private func report(
-        _ state: PartitionSendState, _ entry: SendWindow<PartitionSendState.Batch>.Entry,
+        _ state: PartitionSendState, _ entry: InFlightBatches<PartitionSendState.Batch>.Entry,
         _ result: Result<Int64, MillraceError>
     ) {
         meter.recordResult(entry, result, now: core.now)

@@ -35,9 +35,9 @@ struct ClusterHealthCommand: AsyncParsableCommand {
                     isHealthy: false)
             case .response((let cluster, let quorum)):
                 let down = cluster.nodes.filter { $0.role == .broker && $0.isFenced == true }
-                var facts = HealthSummary.Facts()
+                var facts = HealthSummary.ClusterState()
                 facts.controllers = cluster.nodes.count { $0.role == .controller }
-                facts.silentVoters = quorum.unreachableVoters.map(\.id).sorted()
+                facts.unreachableVoters = quorum.unreachableVoters.map(\.id).sorted()
                 facts.brokers = cluster.nodes.count { $0.role == .broker }
                 facts.fencedBrokers = down.map(\.id)
                 facts.fencedHaveReplicas = down.contains { $0.replicas ?? 0 > 0 }
@@ -52,7 +52,7 @@ struct ClusterHealthCommand: AsyncParsableCommand {
                             isOffline: $0.isOffline, isUnderMinISR: $0.isUnderMinISR)
                     }
                 facts.problems = try await Self.problems(
-                    of: cluster.nodes, except: facts.fencedBrokers + facts.silentVoters, admin)
+                    of: cluster.nodes, except: facts.fencedBrokers + facts.unreachableVoters, admin)
                 return HealthSummary(facts, listsProblems: true)
             }
         }

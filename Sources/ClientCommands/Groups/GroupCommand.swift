@@ -26,18 +26,19 @@ struct GroupListCommand: AsyncParsableCommand {
     func run() async throws {
         let (list, shared) = try await client.withClient { client in
             let admin = Admin(client: client)
-            return (try await admin.listGroups(), try? await admin.listQueues())
+            return (try await admin.listGroups(), try? await admin.listShareGroups())
         }
-        let queues = shared ?? []
+        let shareGroups = shared ?? []
         var table = Table("GROUP", "STATE", "MEMBERS", "PROTOCOL", "COORDINATOR")
         for group in list.groups {
             table.add(
                 group.name, group.state.rawValue, "\(group.memberCount)",
                 group.assignmentProtocol ?? "-", group.coordinator.map { "\($0)" } ?? "-")
         }
-        for queue in queues {
+        for shareGroup in shareGroups {
             table.add(
-                queue.name, queue.workers.isEmpty ? "empty" : "stable", "\(queue.workers.count)",
+                shareGroup.name, shareGroup.consumers.isEmpty ? "empty" : "stable",
+                "\(shareGroup.consumers.count)",
                 "share", "-")
         }
         if shared == nil {
@@ -49,7 +50,7 @@ struct GroupListCommand: AsyncParsableCommand {
             output.output,
             json: .object([
                 ("groups", .array(list.groups.map { .object($0.fields) })),
-                ("shareGroups", .array(queues.map(\.json))),
+                ("shareGroups", .array(shareGroups.map(\.json))),
                 ("missingPartitions", JSONValue(list.missingPartitions)),
             ]),
             text: table.lines(orNo: "groups"))
@@ -79,8 +80,8 @@ struct GroupDeleteCommand: AsyncParsableCommand {
             let admin = Admin(client: client)
             try await admin.withGroup(group) {
                 try await admin.deleteGroup(group)
-            } orQueue: {
-                try await admin.deleteQueue(group)
+            } orShareGroup: {
+                try await admin.deleteShareGroup(group)
             }
         }
         printResult(

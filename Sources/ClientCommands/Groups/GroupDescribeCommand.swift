@@ -39,8 +39,8 @@ struct GroupDescribeCommand: AsyncParsableCommand {
         try await admin.withGroup(group) {
             let description = try await admin.describeGroup(group)
             return (description.json, description.lines)
-        } orQueue: {
-            let description = try await admin.describeQueue(group)
+        } orShareGroup: {
+            let description = try await admin.describeShareGroup(group)
             return (description.json, description.lines)
         }
     }

@@ -50,7 +50,7 @@ struct GroupConfigureCommand: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        var requested = QueueSettings()
+        var requested = ShareGroupConfiguration()
         requested.startsAtEnd = start.map { $0 == .latest }
         requested.lockDuration = lockMs.map { .milliseconds($0) }
         requested.maxDeliveries = maxDeliveries
@@ -58,7 +58,7 @@ struct GroupConfigureCommand: AsyncParsableCommand {
         requested.isOrderedByKey = orderByKey
         requested.backoff = backoffMs.map { .milliseconds($0) }
         let settings = try await client.withClient {
-            try await Admin(client: $0).configureQueue(group, requested)
+            try await Admin(client: $0).configureShareGroup(group, requested)
         }
         printResult(
             output.output, json: settings.json, text: ["Share group \(group): \(settings.summary)"])
@@ -102,21 +102,22 @@ extension Admin {
     /// Runs `consumers`, and falls back to `shareGroup` if `name` is a share group instead of a consumer group.
     func withGroup<Result>(
         _ name: String, _ consumers: () async throws -> Result,
-        orQueue queue: () async throws -> Result
+        orShareGroup shareGroup: () async throws -> Result
     ) async throws -> Result {
         do {
             return try await consumers()
         } catch let error as MillraceError where error.code == .groupIDNotFound {
             // Check the list first, because describing a share group creates the internal share group topic.
-            guard (try? await listQueues())?.contains(where: { $0.name == name }) == true else {
+            guard (try? await listShareGroups())?.contains(where: { $0.name == name }) == true
+            else {
                 throw error
             }
-            return try await queue()
+            return try await shareGroup()
         }
     }
 }
 
-extension QueueSettings {
+extension ShareGroupConfiguration {
     fileprivate var summary: String {
         var parts = [
             "lock duration \(TimeFormat.age(lockDuration?.milliseconds ?? 0))",
@@ -144,7 +145,7 @@ extension QueueSettings {
     }
 }
 
-extension QueueDescription {
+extension ShareGroupDescription {
     var lines: [String] {
         var progress = Table(
             "TOPIC", "PARTITION", "START OFFSET", "NEXT OFFSET", "UNFINISHED", "DELAYED",
@@ -161,14 +162,14 @@ extension QueueDescription {
                 let (first, last) = (run.offsets.lowerBound, run.offsets.upperBound - 1)
                 held.add(
                     row: name + [
-                        first == last ? "\(first)" : "\(first)-\(last)", run.worker,
+                        first == last ? "\(first)" : "\(first)-\(last)", run.consumer,
                         TimeFormat.age(max(0, SystemClock.unixMilliseconds - run.acquiredAt)),
                         "\(run.deliveryCount)",
                     ])
             }
         }
         var lines = [
-            "Share group \(name): \(counted(workers.count, "worker")); \(settings.summary)"
+            "Share group \(name): \(counted(consumers.count, "worker")); \(settings.summary)"
         ]
         lines += blocked.map {
             "\($0.partition.topic)-\($0.partition.partition) is blocked (\($0.reason)): \($0.message)"
@@ -184,7 +185,7 @@ extension QueueDescription {
                 JSONValue.object([
                     ("offset", JSONValue($0.offsets.lowerBound)),
                     ("count", JSONValue($0.offsets.count)),
-                    ("worker", .string($0.worker)), ("acquiredAt", JSONValue($0.acquiredAt)),
+                    ("worker", .string($0.consumer)), ("acquiredAt", JSONValue($0.acquiredAt)),
                     ("deliveryCount", JSONValue($0.deliveryCount)),
                 ])
             }
@@ -208,7 +209,8 @@ extension QueueDescription {
         }
         return .object([
             ("group", .string(name)), ("protocol", .string("share")), ("settings", settings.json),
-            ("workers", .array(workers.map(JSONValue.string))), ("partitions", .array(partitions)),
+            ("workers", .array(consumers.map(JSONValue.string))),
+            ("partitions", .array(partitions)),
             ("blocked", .array(blocked)),
         ])
     }

@@ -205,29 +205,29 @@ package struct ConsumeCommand: AsyncParsableCommand {
     // MARK: Output
 
     private func consumeShareGroup(in group: String, _ client: MillraceClient) async throws {
-        let worker = ShareConsumer(
+        let shareConsumer = ShareConsumer(
             client: client, group: group, topics: topics, startsAtEnd: !fromBeginning)
         let writer = RecordWriter(format: format, keySeparator: keySeparator ?? "\t")
         var sink = BufferedOutput(STDOUT_FILENO)
         var remaining = maxMessages ?? .max
         do {
             while remaining > 0, !InterruptHandler.isRequested {
-                let acquired = try await worker.acquire(
+                let acquired = try await shareConsumer.acquire(
                     maxRecords: min(remaining, 100), timeout: .milliseconds(exitAtEnd ? 2_000 : 500)
                 )
                 for next in acquired { try writer.write(next.record, to: &sink) }
                 try sink.flush()
                 if sink.isBroken || acquired.isEmpty && exitAtEnd { break }
                 if !acquired.isEmpty {
-                    try await worker.acknowledge(acquired.map { ($0, .accept) })
+                    try await shareConsumer.acknowledge(acquired.map { ($0, .accept) })
                 }
                 remaining -= acquired.count
             }
         } catch {
-            await worker.close()
+            await shareConsumer.close()
             throw error
         }
-        await worker.close()
+        await shareConsumer.close()
     }
 
     private func write(_ consumer: Consumer) async throws {

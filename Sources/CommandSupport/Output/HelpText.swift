@@ -1,7 +1,7 @@
 /// Collapses the security options in the usage line, and moves their section after the command's own options.
 ///
 /// By default, ArgumentParser spells them all out and lists them first.
-package func tidiedHelp(_ text: String) -> String {
+package func condensedHelp(_ text: String) -> String {
     var text = text
     if let first = text.firstRange(of: "[--profile <file>]"),
         let last = text[first.upperBound...].firstRange(of: "[--tls]")

@@ -159,7 +159,7 @@ extension ControllerState {
             pauseAfterManualMove(now: now)
         }
         balance.heldUntil = balance.heldUntil.filter { $0.value > now }
-        return obstacle(now: now) == nil ? balanceSnapshot : nil
+        return blockingReason(now: now) == nil ? balanceSnapshot : nil
     }
 
     var balanceSnapshot: BalanceProblem {
@@ -176,7 +176,7 @@ extension ControllerState {
     package mutating func startPlan(
         _ plan: Balancer.Plan, now: MonotonicTime
     ) throws(Failure) -> ControllerResult<[Balancer.Move]> {
-        guard obstacle(now: now) == nil else {
+        guard blockingReason(now: now) == nil else {
             return MetadataChangeBuilder(image: image, options: options).result([])
         }
         balance.finding = plan.finding
@@ -275,7 +275,7 @@ extension ControllerState {
 
     /// Describes what the balancer is doing, or why it is idle.
     package func balancerStatus(now: MonotonicTime) -> String {
-        let sentence = obstacle(now: now) ?? balance.finding
+        let sentence = blockingReason(now: now) ?? balance.finding
         let pinned = image.topics.values.reduce(0) { $0 + $1.partitions.count(where: \.isPinned) }
         guard pinned > 0 else { return sentence }
         return
@@ -286,7 +286,7 @@ extension ControllerState {
     /// Returns why no moves may start now, as a sentence; `nil` if they may.
     ///
     /// C15: automatic moves start only while nothing else moves and the brokers are stable.
-    private func obstacle(now: MonotonicTime) -> String? {
+    private func blockingReason(now: MonotonicTime) -> String? {
         guard image.settings(of: .clusterDefault, node: options.node).autoBalance else {
             return "Automatic balancing is disabled: auto.balance.enable is false."
         }

@@ -52,16 +52,16 @@ package struct AdminHandler: Sendable {
 
     /// Serves the call if this is the active controller; otherwise forwards it, at most once.
     private func dispatch(_ call: ServerCall, _ method: AdminMethod.Decoded) {
-        let serveHere: @Sendable () -> Bool = {
+        let serveLocally: @Sendable () -> Bool = {
             guard admin.isActive else { return false }
             method.serve(admin) { retry(call, method, after: $0) }
             return true
         }
-        if serveHere() { return }
+        if serveLocally() { return }
         if call.header(ActiveControllerForwarder.header) != nil {
             call.fail(admin.notController())
         } else {
-            forwarder.forward(call, orServe: serveHere)
+            forwarder.forward(call, orServe: serveLocally)
         }
     }
 

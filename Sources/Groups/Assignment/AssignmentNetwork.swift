@@ -31,7 +31,7 @@ struct AssignmentNetwork {
     private let firstMemberNode: Int
     private let average: Int
     /// For each bundle, the arcs to its current owners.
-    private var keepers: [[Edge]] = []
+    private var ownerEdges: [[Edge]] = []
     /// For each bundle, the arcs to the eligible member classes.
     private var classEdges: [[Edge]] = []
     /// For each member class, the arcs to its members.
@@ -85,14 +85,14 @@ struct AssignmentNetwork {
             for partition in bundle.partitions {
                 if let owner = current[partition] { counts[owner, default: 0] += 1 }
             }
-            var keepers: [Edge] = []
+            var ownerEdges: [Edge] = []
             for (owner, count) in counts.sorted(by: { $0.key < $1.key }) {
                 guard let member = nodes[owner] else { continue }
                 let cost = Self.rackCost(bundle, table.members[owner].rack)
-                keepers.append(
+                ownerEdges.append(
                     (owner, network.connect(node, to: member, capacity: count, cost: cost)))
             }
-            self.keepers.append(keepers)
+            self.ownerEdges.append(ownerEdges)
             var edges: [Edge] = []
             for memberClass in classesOfTopic[bundle.topic] {
                 let cost = moveCost + Self.rackCost(bundle, memberClass.rack)
@@ -129,7 +129,8 @@ struct AssignmentNetwork {
 
     /// Returns how many partitions of the bundle each current owner keeps.
     func kept(of bundle: Int) -> [Int: Int] {
-        Dictionary(uniqueKeysWithValues: keepers[bundle].map { ($0.number, network.flow($0.arc)) })
+        Dictionary(
+            uniqueKeysWithValues: ownerEdges[bundle].map { ($0.number, network.flow($0.arc)) })
     }
 
     /// Returns how many partitions of the bundle move to each member class.

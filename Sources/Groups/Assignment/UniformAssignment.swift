@@ -31,15 +31,15 @@ struct UniformAssignment {
         let hasRacks = table.members.contains { $0.rack != nil }
         return table.topics.indices.flatMap { topic in
             var bundles: [AssignmentNetwork.Bundle] = []
-            var places: [Set<String>: Int] = [:]
+            var bundleIndexes: [Set<String>: Int] = [:]
             for number in table.partitions(of: topic) {
                 let racks = hasRacks ? table.racks(table.partition(number, of: topic)) : []
-                let place = places[racks] ?? bundles.count
-                if place == bundles.count {
-                    places[racks] = place
+                let bundleIndex = bundleIndexes[racks] ?? bundles.count
+                if bundleIndex == bundles.count {
+                    bundleIndexes[racks] = bundleIndex
                     bundles.append(AssignmentNetwork.Bundle(topic: topic, racks: racks))
                 }
-                bundles[place].partitions.append(number)
+                bundles[bundleIndex].partitions.append(number)
             }
             return bundles
         }
@@ -48,8 +48,8 @@ struct UniformAssignment {
     /// Converts the network's partition counts into concrete partitions.
     private mutating func distribute(by network: AssignmentNetwork) {
         var pools = [[Int]](repeating: [], count: network.memberClassCount)
-        for (place, bundle) in network.bundles.enumerated() {
-            var kept = network.kept(of: place)
+        for (bundleIndex, bundle) in network.bundles.enumerated() {
+            var kept = network.kept(of: bundleIndex)
             var rest: [Int] = []
             for partition in bundle.partitions {
                 if let owner = current[partition], let left = kept[owner], left > 0 {
@@ -59,7 +59,7 @@ struct UniformAssignment {
                     rest.append(partition)
                 }
             }
-            for (memberClass, count) in network.taken(of: place) {
+            for (memberClass, count) in network.taken(of: bundleIndex) {
                 pools[memberClass] += rest.suffix(count)
                 rest.removeLast(count)
             }
@@ -69,9 +69,9 @@ struct UniformAssignment {
             var recipients = network.recipients(in: memberClass)
             var rest = pool[...]
             while !recipients.isEmpty {
-                for (place, partition) in zip(recipients.indices, rest) {
-                    owners[partition] = recipients[place].member
-                    recipients[place].count -= 1
+                for (bundleIndex, partition) in zip(recipients.indices, rest) {
+                    owners[partition] = recipients[bundleIndex].member
+                    recipients[bundleIndex].count -= 1
                 }
                 rest = rest.dropFirst(recipients.count)
                 recipients.removeAll { $0.count == 0 }

@@ -70,7 +70,7 @@ extension KafkaAdmin {
         try services.cluster.authorize(wire.adminOperation, of: caller)
         wire.validateOnly = request.validateOnly
         for update in request.featureUpdates {
-            let isUnchanged = KafkaVersions.fixedFeatures.contains {
+            let isUnchanged = KafkaApiVersions.fixedFeatures.contains {
                 $0 == (update.feature, update.maxVersionLevel)
             }
             if isUnchanged { continue }

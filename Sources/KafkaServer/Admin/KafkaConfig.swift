@@ -51,7 +51,7 @@ struct KafkaConfig {
     private var type: Int8 {
         guard let format else { return 0 }
         return switch format {
-        case .flag: 1
+        case .boolean: 1
         case .oneOf, .text: 2
         case .integer(let range, _): range.upperBound <= Int32.max ? 3 : 5
         case .ratio: 6

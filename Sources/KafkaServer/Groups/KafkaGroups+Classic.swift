@@ -48,7 +48,7 @@ extension KafkaGroups {
     func leaveGroup(_ request: Kafka.LeaveGroup.Request, for call: KafkaCall<Kafka.LeaveGroup>) {
         typealias Response = Kafka.LeaveGroup.Response
         // X4: the name is looked up for each member, so bound its length. An overlong name stays invalid.
-        let group = request.groupID.shortened
+        let group = request.groupID.truncated
         let isSingle = call.version < 3
         let singleMember = Kafka.LeaveGroup.Request.Member(memberID: request.memberID)
         let members = isSingle ? [singleMember] : request.members
@@ -67,7 +67,7 @@ extension KafkaGroups {
                             error: error)
                     }))
         }
-        groups.serveAllHere(.participate, members.map { _ in group }, parts) {
+        groups.serveAllLocally(.participate, members.map { _ in group }, parts) {
             index, partition, part in
             let member = members[index]
             partition.perform(part) {

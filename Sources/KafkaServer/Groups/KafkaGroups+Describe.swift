@@ -58,7 +58,7 @@ extension KafkaGroups {
             budget.release()
             call.respond(makeResponse((try? result.get()) ?? []))
         }
-        groups.serveAllHere(.describe, names, parts) { index, partition, part in
+        groups.serveAllLocally(.describe, names, parts) { index, partition, part in
             let name = names[index]
             partition.read(part) { coordinator throws(Failure) in
                 let group = try groups.describe(name, at: coordinator, for: part.caller)
@@ -107,7 +107,7 @@ extension KafkaGroups {
                         Kafka.DeleteGroups.Response.Result(groupID: $0, error: $1.groupError)
                     }))
         }
-        groups.serveAllHere(.administer, names, parts) { index, partition, part in
+        groups.serveAllLocally(.administer, names, parts) { index, partition, part in
             let name = names[index]
             partition.perform(part) { .deleteGroup(name, $0) }
         }

@@ -159,7 +159,7 @@ extension KafkaGroups {
                     topics: results.flatMap(\.topics).map { Response.Topic(earlier: $0) },
                     error: results.first?.error))
         }
-        groups.serveAllHere(.describe, wanted.map(\.groupID), parts) { index, partition, part in
+        groups.serveAllLocally(.describe, wanted.map(\.groupID), parts) { index, partition, part in
             let group = wanted[index]
             partition.read(part) { coordinator throws(Failure) in
                 // Only KIP-848 members send a member id and epoch.

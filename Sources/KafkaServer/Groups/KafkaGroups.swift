@@ -22,7 +22,7 @@ struct KafkaGroups: Sendable {
         _ input: @escaping @Sendable (PendingRequestID) -> GroupInput,
         completion: @escaping (Result<GroupResponse, Failure>) -> Void
     ) {
-        groups.serveHere(operation, group, call.forService(completion: completion)) {
+        groups.serveLocally(operation, group, call.forService(completion: completion)) {
             partition, call in
             partition.perform(call, input)
         }

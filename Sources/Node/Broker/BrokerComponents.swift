@@ -25,7 +25,7 @@ final class BrokerComponents: @unchecked Sendable {
     private let directories: LogDirectoryScan
     private let control: any EventLoop
     private let security: NodeSecurity
-    private let measures: NodeMetricsCollector
+    private let metricsCollector: NodeMetricsCollector
     private let logger: Logger
     private let metadata: BrokerMetadata
     private let quorum: QuorumNode
@@ -45,10 +45,10 @@ final class BrokerComponents: @unchecked Sendable {
         configuration: NodeConfiguration, properties: MetaProperties,
         directories: LogDirectoryScan, control: any EventLoop, data: [any EventLoop],
         watchdog: DataLoopWatchdog,
-        security: NodeSecurity, measures: NodeMetricsCollector, logger: Logger,
+        security: NodeSecurity, metricsCollector: NodeMetricsCollector, logger: Logger,
         onFailure: @escaping @Sendable (any Error) -> Void
     ) throws {
-        self.measures = measures
+        self.metricsCollector = metricsCollector
         self.security = security
         self.configuration = configuration
         self.properties = properties
@@ -80,10 +80,10 @@ final class BrokerComponents: @unchecked Sendable {
         var replicaOptions = ReplicaManager.Options(
             clusterID: properties.clusterID, node: configuration,
             logDirectories: directories.usable.map(\.path))
-        replicaOptions.onLimitRejection = { measures.limitRejections.add($0, setting: $1) }
+        replicaOptions.onLimitRejection = { metricsCollector.limitRejections.add($0, setting: $1) }
         replicaOptions.unusableDirectories = directories.unusable
         replicaOptions.requiredDirectory = configuration.metadataLogDirectory
-        replicaOptions.memory = measures.memory
+        replicaOptions.memory = metricsCollector.memory
         replicas = try ReplicaManager(
             options: replicaOptions,
             eventLoops: data, controlLoop: control,
@@ -184,7 +184,7 @@ final class BrokerComponents: @unchecked Sendable {
         let services = makeServices()
         let node = NodeService(
             clusterID: properties.clusterID, local: configuration.nodeID, metadata: metadata,
-            replicas: replicas, load: load, measures: measures, checks: checks,
+            replicas: replicas, load: load, metricsCollector: metricsCollector, checks: checks,
             lifecycle: lifecycle, shareGroups: coordinators.shareGroupRegistry,
             authorizer: security.authorizer,
             quorum: { [control, quorum] in try await control.submit { quorum.view() }.get() })
@@ -214,25 +214,25 @@ final class BrokerComponents: @unchecked Sendable {
         router.watchRevocations(by: security)
         router.auditChanges(
             in: security.authorizer.audit.file,
-            authenticatesNodes: security.authenticator.knowsNodes)
+            authenticatesNodes: security.authenticator.authenticatesNodes)
         router.rejectCrossOriginRequests(by: OriginPolicy(configuration))
         let routes = KafkaRoutes(services, spread: spread, configuration: configuration)
         let http = RPCHandler(
-            router, limits: RPCLimits(configuration), log: measures.callLog,
+            router, limits: RPCLimits(configuration), log: metricsCollector.callLog,
             authenticator: security.authenticator,
             logger: logger.of(.connections))
         let kafka = KafkaHandler(
             routes: routes, maxRequestBytes: configuration.requestMaxBytes,
             security: security,
-            log: measures.callLog, logger: logger.of(.connections))
-        measures.add(http.meters)
-        measures.add(kafka.meters)
+            log: metricsCollector.callLog, logger: logger.of(.connections))
+        metricsCollector.add(http.meters)
+        metricsCollector.add(kafka.meters)
         return [http, http.http1, kafka]
     }
 
     private func makeMonitor(_ services: Services) -> BrokerMonitor {
         BrokerMonitor(
-            configuration, node: measures, lifecycle: lifecycle, metadata: metadata,
+            configuration, node: metricsCollector, lifecycle: lifecycle, metadata: metadata,
             replicas: replicas, load: load,
             groups: GroupLags(
                 groups, partitions: services.partitions, on: replicas.shards[0].eventLoop,
@@ -269,10 +269,11 @@ final class BrokerComponents: @unchecked Sendable {
         try await applied.futureResult.get()
         // Logs that are not in the image are quarantined, so the image must be caught up first.
         try await control.submit {
-            [metadata, replicas, coordinators, lifecycle, load, checks, measures, security] in
+            [metadata, replicas, coordinators, lifecycle, load, checks, metricsCollector, security]
+            in
             metadata.subscribe { image, delta in
                 security.authorizer.update(image.access)
-                if !delta.changedConfigs.isEmpty { measures.update(image) }
+                if !delta.changedConfigs.isEmpty { metricsCollector.update(image) }
                 // A newer process with this node id may have taken over.
                 guard lifecycle.isCurrent(in: image) else { return }
                 // First, so that a new coordinator knows the topics.

@@ -25,7 +25,7 @@ package final class BrokerNode: Sendable {
     private static let controlledShutdownTimeout = Duration.seconds(10)
 
     private let configuration: NodeConfiguration
-    private let measures: NodeMetricsCollector
+    private let metricsCollector: NodeMetricsCollector
     private let logger: Logger
     private let dataLoops: MultiThreadedEventLoopGroup
     private let watchdog: DataLoopWatchdog
@@ -39,11 +39,11 @@ package final class BrokerNode: Sendable {
     ///   - thresholds: the process's log levels, which follow the dynamic configuration.
     package init(
         configuration: NodeConfiguration, metrics: MetricsRegistry = MetricsRegistry(),
-        thresholds: LogThresholds? = nil, logger: Logger
+        logLevels: LogThresholds? = nil, logger: Logger
     ) {
         self.configuration = configuration
-        measures = NodeMetricsCollector(
-            configuration, registry: metrics, thresholds: thresholds, logger: logger)
+        metricsCollector = NodeMetricsCollector(
+            configuration, registry: metrics, logLevels: logLevels, logger: logger)
         self.logger = logger
         watchdog = DataLoopWatchdog(timeout: configuration.brokerStallTimeout)
         dataLoops = MultiThreadedEventLoopGroup(
@@ -68,21 +68,22 @@ package final class BrokerNode: Sendable {
         let security = try NodeSecurity(configuration, logger: logger)
         let control = controlLoops.next()
         let data = Array(dataLoops.makeIterator())
-        let components = try await control.submit { [configuration, watchdog, measures, logger] in
+        let components = try await control.submit {
+            [configuration, watchdog, metricsCollector, logger] in
             try BrokerComponents(
                 configuration: configuration, properties: properties,
                 directories: directories, control: control, data: data, watchdog: watchdog,
-                security: security, measures: measures, logger: logger,
+                security: security, metricsCollector: metricsCollector, logger: logger,
                 onFailure: { [weak self] in self?.onFailure?($0) })
         }.get()
         running.withLock { $0 = Running(components: components) }
         let handlers = try await control.submit { components.makeHandlers() }.get()
         let listeners = try await NodeListeners(
-            configuration, handlers: handlers, security: security, memory: measures.memory,
+            configuration, handlers: handlers, security: security, memory: metricsCollector.memory,
             group: dataLoops,
             logger: logger.of(.connections))
         running.withLock { $0?.listeners = listeners }
-        measures.add(listeners)
+        metricsCollector.add(listeners)
         try await control.submit { try components.start() }.get()
         try await components.register(ports: listeners.all.mapValues(\.port))
         try await components.lifecycle.waitUntilUnfenced()

@@ -96,9 +96,9 @@ final class LoadReporter: @unchecked Sendable {
         let rest = partitions.dropFirst(Self.maxPartitions)
         send(report) { [self] result in
             switch result {
-            case .success(let wantsAll):
-                needsFullReport = wantsAll
-                if !wantsAll, !rest.isEmpty, timer != nil {
+            case .success(let wantsFullReport):
+                needsFullReport = wantsFullReport
+                if !wantsFullReport, !rest.isEmpty, timer != nil {
                     return self.report(rest, isComplete: false)
                 }
             case .failure:

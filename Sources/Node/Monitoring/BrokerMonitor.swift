@@ -103,40 +103,40 @@ final class BrokerMonitor: Monitor {
             let submittedAt = SystemClock.now
             return shard.eventLoop.submit {
                 let delay = max(.zero, shard.now - submittedAt)
-                var measures = shard.measure()
-                measures.loopDelays[index] = delay
-                return measures
+                var replicaMetrics = shard.measure()
+                replicaMetrics.loopDelays[index] = delay
+                return replicaMetrics
             }
         }
         var all = ReplicaMetrics()
         for future in futures {
             // This fails only when the broker is shutting down.
-            if let measures = try? await future.get() { all += measures }
+            if let replicaMetrics = try? await future.get() { all += replicaMetrics }
         }
         return all
     }
 
-    private func add(_ measures: ReplicaMetrics, to samples: inout MetricSamples) {
+    private func add(_ replicaMetrics: ReplicaMetrics, to samples: inout MetricSamples) {
         let states = [
-            ("leader", measures.leading), ("follower", measures.following),
-            ("offline", measures.offline), ("waiting", measures.others),
+            ("leader", replicaMetrics.leading), ("follower", replicaMetrics.following),
+            ("offline", replicaMetrics.offline), ("waiting", replicaMetrics.others),
         ]
         for (state, count) in states {
             samples.add(NodeMetrics.replicas, count, [("state", state)])
         }
-        samples.add(NodeMetrics.pendingProduceRequests, measures.waitingWrites)
-        samples.add(NodeMetrics.pendingFetchRequests, measures.waitingFetches)
-        for (index, delay) in measures.loopDelays.sorted(by: { $0.key < $1.key }) {
+        samples.add(NodeMetrics.pendingProduceRequests, replicaMetrics.waitingWrites)
+        samples.add(NodeMetrics.pendingFetchRequests, replicaMetrics.waitingFetches)
+        for (index, delay) in replicaMetrics.loopDelays.sorted(by: { $0.key < $1.key }) {
             samples.add(NodeMetrics.loopDelay, delay, [("loop", "\(index)")])
         }
         // Followers without lag are reported too, so that a graph shows zero and not a gap.
         for broker in metadata.current.brokers.keys.sorted() where broker != configuration.nodeID {
-            let lag = measures.followers[broker] ?? ReplicaMetrics.Lag()
+            let lag = replicaMetrics.followers[broker] ?? ReplicaMetrics.Lag()
             let labels: MetricSamples.Labels = [("follower", "\(broker)")]
             samples.add(NodeMetrics.followerLag, lag.records, labels)
             samples.add(NodeMetrics.followerLagTime, lag.time, labels)
         }
-        for (topic, size) in measures.topicSizes.sorted(by: { $0.key < $1.key }) {
+        for (topic, size) in replicaMetrics.topicSizes.sorted(by: { $0.key < $1.key }) {
             samples.add(NodeMetrics.topicSize, size, [("topic", topic)])
         }
     }

@@ -111,11 +111,11 @@ struct HealthHandler: Sendable {
         _ nodes: [WireNodeHealth], _ brokers: [WireClusterNode], _ partitions: ClusterHealth,
         _ quorum: WireDescribeQuorumResponse
     ) -> HealthSummary {
-        var facts = HealthSummary.Facts()
+        var facts = HealthSummary.ClusterState()
         facts.controllers = quorum.voters.count
         // The leader's own entry is the current time on the clock that all these timestamps come from.
         let now = quorum.voters.map(\.lastFetchTimestamp).max() ?? 0
-        facts.silentVoters = quorum.voters
+        facts.unreachableVoters = quorum.voters
             .filter { now &- $0.lastFetchTimestamp > maxSilence.milliseconds }.map(\.id).sorted()
         facts.brokers = brokers.count
         facts.fencedBrokers = brokers.filter(\.fenced).map(\.id)

@@ -23,18 +23,18 @@ final class NodeMetricsCollector: Sendable {
     let memory: MemoryBudget
     let limitRejections: LimitRejections
     private let configuration: NodeConfiguration
-    private let thresholds: LogThresholds?
+    private let logLevels: LogThresholds?
     private let start = SystemClock.unixMilliseconds
     // A lock, because handlers and listeners are added after scrapes can start.
     private let sources = Mutex(Sources())
 
     init(
         _ configuration: NodeConfiguration, registry: MetricsRegistry,
-        thresholds: LogThresholds?, logger: Logger
+        logLevels: LogThresholds?, logger: Logger
     ) {
         self.configuration = configuration
         self.registry = registry
-        self.thresholds = thresholds
+        self.logLevels = logLevels
         memory = MemoryBudget(MemoryLimits(configuration), logger: logger.of(.connections))
         limitRejections = LimitRejections(registry: registry, logger: logger)
         callLog = CallLog(slowTime: configuration.slowCallTime, logger: logger.of(.calls))
@@ -43,7 +43,7 @@ final class NodeMetricsCollector: Sendable {
     /// Applies the dynamic logging configs in `image`.
     func update(_ image: MetadataImage) {
         let settings = image.settings(of: .broker(configuration.nodeID), node: configuration)
-        thresholds?.update(settings.logLevels)
+        logLevels?.update(settings.logLevels)
         callLog.update(slowTime: settings.slowCallTime)
     }
 

@@ -17,7 +17,7 @@ struct NodeService: Sendable {
     let metadata: BrokerMetadata
     let replicas: ReplicaManager
     let load: LoadReporter
-    let measures: NodeMetricsCollector
+    let metricsCollector: NodeMetricsCollector
     let checks: BrokerChecks
     let lifecycle: BrokerLifecycle
     let shareGroups: ShareGroupRegistry
@@ -56,7 +56,7 @@ struct NodeService: Sendable {
                 path: path,
                 error: disk.directory.health.failure.map { "\($0)" }
                     ?? (disk.isFull ? "it is full" : nil),
-                room: spaces[path], timeUntilFull: forecasts[path]?.timeUntilFull)
+                space: spaces[path], timeUntilFull: forecasts[path]?.timeUntilFull)
         } + replicas.disks.unusable.map { DiskDescription(path: $0.path, error: "\($0.reason)") }
     }
 
@@ -74,11 +74,12 @@ struct NodeService: Sendable {
             : [
                 "\(strays) stray logs are quarantined; run `millrace topic restore` to list and restore them"
             ]
-        let limits = replicas.environment.limits.problems + measures.limitRejections.problems
+        let limits =
+            replicas.environment.limits.problems + metricsCollector.limitRejections.problems
         let findings = diskFindings + limits
         return findings + replicas.environment.unreadableLogs.findings + shareGroups.problems
             + replicas.disks.unusable.map { "log directory \($0.path) is unusable: \($0.reason)" }
-            + strayFindings + replicas.stalls + measures.problems
+            + strayFindings + replicas.stalls + metricsCollector.problems
     }
 
     private var notes: [HealthFinding] {

@@ -27,16 +27,16 @@ struct ReplicaMetrics: Sendable {
     /// The scheduling delay of each event loop, by index.
     var loopDelays: [Int: Duration] = [:]
 
-    static func += (measures: inout ReplicaMetrics, more: ReplicaMetrics) {
-        measures.leading += more.leading
-        measures.following += more.following
-        measures.offline += more.offline
-        measures.others += more.others
-        measures.waitingWrites += more.waitingWrites
-        measures.waitingFetches += more.waitingFetches
-        for (follower, lag) in more.followers { measures.add(lag, of: follower) }
-        measures.topicSizes.merge(more.topicSizes, uniquingKeysWith: +)
-        measures.loopDelays.merge(more.loopDelays) { $1 }
+    static func += (metrics: inout ReplicaMetrics, more: ReplicaMetrics) {
+        metrics.leading += more.leading
+        metrics.following += more.following
+        metrics.offline += more.offline
+        metrics.others += more.others
+        metrics.waitingWrites += more.waitingWrites
+        metrics.waitingFetches += more.waitingFetches
+        for (follower, lag) in more.followers { metrics.add(lag, of: follower) }
+        metrics.topicSizes.merge(more.topicSizes, uniquingKeysWith: +)
+        metrics.loopDelays.merge(more.loopDelays) { $1 }
     }
 
     mutating func add(_ lag: Lag, of follower: NodeID) {
@@ -51,28 +51,28 @@ extension ReplicaShard {
     func measure() -> ReplicaMetrics {
         eventLoop.preconditionInEventLoop()
         let now = now
-        var measures = ReplicaMetrics()
-        measures.waitingFetches = waitingFetches.count
+        var metrics = ReplicaMetrics()
+        metrics.waitingFetches = waitingFetches.count
         for replica in replicas.values {
             if let leader = replica.leader {
-                measures.leading += 1
-                measures.waitingWrites += leader.awaitingReplicas.count + leader.awaitingDisk.count
+                metrics.leading += 1
+                metrics.waitingWrites += leader.awaitingReplicas.count + leader.awaitingDisk.count
                 for lag in leader.core.lags(now: now) {
-                    measures.add(
+                    metrics.add(
                         ReplicaMetrics.Lag(records: lag.records, time: lag.time), of: lag.follower)
                 }
                 let size = replica.log?.byteCount ?? 0
                 if size > 0 {
-                    measures.topicSizes[traffics.names.label(of: replica.topic), default: 0] += size
+                    metrics.topicSizes[traffics.names.label(of: replica.topic), default: 0] += size
                 }
             } else if replica.follower != nil {
-                measures.following += 1
+                metrics.following += 1
             } else if replica.offlineReason != nil {
-                measures.offline += 1
+                metrics.offline += 1
             } else {
-                measures.others += 1
+                metrics.others += 1
             }
         }
-        return measures
+        return metrics
     }
 }

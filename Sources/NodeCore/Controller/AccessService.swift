@@ -5,7 +5,7 @@ package import Essentials
 /// Reports the permissions, usage and recent denials of this broker's clients.
 package struct AccessService: Sendable {
     private let authorizer: Authorizer
-    private let usage: ClientUsage
+    private let usage: ClientQuotaManager
 
     package init(_ security: NodeSecurity) {
         authorizer = security.authorizer
@@ -29,7 +29,7 @@ package struct AccessService: Sendable {
     }
 
     package func clients(for caller: Caller) throws(Failure)
-        -> [(name: ClientName, totals: UsageLedger.Totals, throttle: Throttle?)]
+        -> [(name: ClientName, totals: QuotaLedger.Totals, throttle: Throttle?)]
     {
         try authorizer.require(.describeCluster, of: caller)
         return usage.clients

@@ -3,10 +3,10 @@ package import Essentials
 /// A one-line summary of a cluster's most important health finding.
 package struct HealthSummary: Sendable, Equatable {
     /// The state of a cluster that has an active controller.
-    package struct Facts: Sendable {
+    package struct ClusterState: Sendable {
         package var controllers = 0
         /// The IDs of the voters that are not in contact with the quorum leader.
-        package var silentVoters: [Int32] = []
+        package var unreachableVoters: [Int32] = []
         package var brokers = 0
         /// The IDs of the fenced brokers, and whether any of them has replicas.
         package var fencedBrokers: [Int32] = []
@@ -47,12 +47,12 @@ package struct HealthSummary: Sendable, Equatable {
     }
 
     /// - Parameter listsProblems: whether the caller also shows `problems`, so that `message` need not refer to them.
-    package init(_ facts: Facts, listsProblems: Bool = false) {
+    package init(_ facts: ClusterState, listsProblems: Bool = false) {
         // H2: the summary keeps no state, so it recovers once the findings end. Informational ones do not count.
         let problems = facts.problems.filter { !$0.isNote }.map(\.text)
         let note = facts.problems.first(where: \.isNote).map { ". \($0.text)" } ?? ""
-        let (down, silentVoters, unhealthyPartitions) = (
-            facts.fencedBrokers, facts.silentVoters, facts.unhealthyPartitions
+        let (down, unreachableVoters, unhealthyPartitions) = (
+            facts.fencedBrokers, facts.unreachableVoters, facts.unhealthyPartitions
         )
         // Such a node is running, with a new disk or a stalled event loop, so "start it" would be wrong advice.
         func cause(ofAny nodes: [Int32]) -> String? {
@@ -60,20 +60,20 @@ package struct HealthSummary: Sendable, Equatable {
                 nodes.contains { NodeID($0) == finding.unavailableNode }
             }?.text
         }
-        let (brokerCause, voterCause) = (cause(ofAny: down), cause(ofAny: silentVoters))
-        let start = brokerCause ?? (down.isEmpty ? nil : "start \(Self.names("broker", down))")
+        let (brokerCause, voterCause) = (cause(ofAny: down), cause(ofAny: unreachableVoters))
+        let remedy = brokerCause ?? (down.isEmpty ? nil : "start \(Self.names("broker", down))")
         let offline = unhealthyPartitions.filter(\.isOffline)
         let underMinISR = unhealthyPartitions.filter(\.isUnderMinISR)
         if !offline.isEmpty {
             self.init(
                 message: "\(Self.count(offline)) without a leader, and can't be read or written: "
-                    + (start ?? "see `millrace topic describe \(offline[0].topic)` for what to do"),
+                    + (remedy ?? "see `millrace topic describe \(offline[0].topic)` for what to do"),
                 isHealthy: false)
         } else if !underMinISR.isEmpty {
             self.init(
                 message:
                     "\(Self.count(underMinISR)) below min.insync.replicas and rejecting acks=all writes: "
-                    + (start
+                    + (remedy
                         ?? "wait for the replicas to catch up; if they don't, see the brokers' logs"),
                 isHealthy: false)
         } else if let cause = voterCause ?? brokerCause {
@@ -81,12 +81,12 @@ package struct HealthSummary: Sendable, Equatable {
         } else if !facts.hasActiveBroker {
             self.init(
                 message: "No broker is active, so nothing can be read or written: "
-                    + (start ?? "start one with `millrace broker`"), isHealthy: false)
-        } else if !silentVoters.isEmpty {
+                    + (remedy ?? "start one with `millrace broker`"), isHealthy: false)
+        } else if !unreachableVoters.isEmpty {
             self.init(
                 message:
-                    "\(Self.names("controller", silentVoters)) can't be reached, and the quorum may not "
-                    + "survive the loss of another one: start \(silentVoters.count == 1 ? "it" : "them")",
+                    "\(Self.names("controller", unreachableVoters)) can't be reached, and the quorum may not "
+                    + "survive the loss of another one: start \(unreachableVoters.count == 1 ? "it" : "them")",
                 isHealthy: false)
         } else if let first = down.first {
             self.init(

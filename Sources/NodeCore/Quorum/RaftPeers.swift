@@ -35,7 +35,7 @@ package final class RaftPeers: QuorumPeers, @unchecked Sendable {
         clients = [:]
     }
 
-    package func ask(
+    package func sendRequest(
         _ peer: NodeID, at address: Endpoint, _ request: PeerRequest, timeout: Duration,
         completion: @escaping @Sendable (Result<PeerResponse, Failure>) -> Void
     ) {

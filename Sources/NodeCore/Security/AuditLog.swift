@@ -62,7 +62,7 @@ package final class AuditLog: Sendable {
         event: String = "authentication failed"
     ) {
         file?.write(.authentication, .failure, of: caller) {
-            ["method": method, "user": user?.shortened, "reason": reason]
+            ["method": method, "user": user?.truncated, "reason": reason]
         }
         log(caller, event, reason)
     }
@@ -122,6 +122,6 @@ package final class AuditLog: Sendable {
 extension AccessResource {
     /// The resource's name in the audit log: `topic:orders` or `cluster`.
     package var auditName: String {
-        kind == .cluster ? kind.name : "\(kind.name):\(name.shortened)"
+        kind == .cluster ? kind.name : "\(kind.name):\(name.truncated)"
     }
 }

@@ -28,7 +28,7 @@ package final class Authenticator: Sendable {
     /// `nil` if token authentication is disabled.
     package let tokens: (rules: TokenValidator, keys: SigningKeySource)?
     /// Whether nodes are distinguished from clients, by the cluster secret or by their certificates.
-    package let knowsNodes: Bool
+    package let authenticatesNodes: Bool
     private let authorizer: Authorizer
     private let protocols: [String: SecurityProtocol]
     private let mapping: PrincipalMapping
@@ -50,7 +50,7 @@ package final class Authenticator: Sendable {
         let secrets = try configuration.clusterSecretFile.map(ClusterSecrets.read) ?? []
         secretHashes = secrets.map { Digest.sha256.hash(Array($0.utf8)) }
         saltKey = secrets.first.map(ScramCredential.saltKey(fromSecret:)) ?? .random(count: 32)
-        knowsNodes = configuration.authenticatesNodes
+        authenticatesNodes = configuration.authenticatesNodes
         requiresNodeAuthentication =
             configuration.authenticatesNodes && configuration.requiresNodeAuthentication
         tokens = try configuration.jwksLocation.map { address in
@@ -80,7 +80,7 @@ package final class Authenticator: Sendable {
         guard let user = mapping.user(of: subject) else {
             audit.authenticationFailed(
                 caller, by: "certificate",
-                "ssl.principal.mapping.rules does not map the subject '\(subject.shortened)' to a user, so the "
+                "ssl.principal.mapping.rules does not map the subject '\(subject.truncated)' to a user, so the "
                     + "client is anonymous",
                 event: "principal mapping failed")
             return caller
@@ -126,7 +126,7 @@ package final class Authenticator: Sendable {
     private func needsCheck(
         _ fingerprint: [UInt8], of user: String, from caller: Caller
     ) throws(Failure) -> Bool {
-        let (payer, now) = (Principal(name: user.shortened), SystemClock.now)
+        let (payer, now) = (Principal(name: user.truncated), SystemClock.now)
         return try state.withLock { state throws(Failure) in
             if state.guesses[fingerprint] == .wrong { throw Self.wrongPassword(user) }
             let isCounted = state.guesses[fingerprint] == .counted(caller.connection)
@@ -156,7 +156,7 @@ package final class Authenticator: Sendable {
     package func identify(
         _ caller: Caller, challenge: ScramChallenge, last: String
     ) throws(Failure) -> (Caller, String) {
-        let (payer, now) = (Principal(name: challenge.user.shortened), SystemClock.now)
+        let (payer, now) = (Principal(name: challenge.user.truncated), SystemClock.now)
         return try audited(caller, by: "password", as: challenge.user) { () throws(Failure) in
             try state.withLock { state throws(Failure) in
                 try state.budget.admitGuess(at: payer, by: caller, now: now)
@@ -232,7 +232,7 @@ package final class Authenticator: Sendable {
 
     private static func wrongPassword(_ user: String) -> Failure {
         Failure(
-            .saslAuthenticationFailed, "invalid user name or password for '\(user.shortened)'")
+            .saslAuthenticationFailed, "invalid user name or password for '\(user.truncated)'")
     }
 
     /// Reports a failure to the audit log, unless the attempt is only queued or this node is not ready.

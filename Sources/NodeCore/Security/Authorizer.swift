@@ -143,7 +143,7 @@ package final class Authorizer: Sendable {
         guard let hiding else { return }
         // X8: the error omits the topic's name, which the ACL hides.
         let denied =
-            "\(caller.principal) may not describe all topics that '\(pattern.shortened)' can match"
+            "\(caller.principal) may not describe all topics that '\(pattern.truncated)' can match"
         try deny(caller, .describe, scope.resource, denied, hiding, redacted: denied)
     }
 

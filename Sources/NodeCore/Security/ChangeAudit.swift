@@ -24,7 +24,7 @@ package struct ChangeAudit {
         self.failure = failure
     }
 
-    package static let abandoned = Failure(
+    package static let clientDisconnected = Failure(
         .networkException, "the client disconnected before the response")
 
     /// - Parameters:
@@ -70,11 +70,11 @@ package struct ChangeAudit {
 
     package static func topic(_ name: String) -> String { AccessResource.topic(name).auditName }
     package static func group(_ name: String) -> String { AccessResource.group(name).auditName }
-    package static func user(_ name: String) -> String { "user:" + name.shortened }
+    package static func user(_ name: String) -> String { "user:" + name.truncated }
 
     /// Formats a config entry; the value of an unknown config is hidden, because it may be a secret.
     package static func config(_ name: String, _ value: String?) -> String {
         let isKnown = ConfigDefinition.named(name) != nil || name.hasPrefix("share.")
-        return name.shortened + (value.map { isKnown ? "=" + $0 : "=(hidden)" } ?? "")
+        return name.truncated + (value.map { isKnown ? "=" + $0 : "=(hidden)" } ?? "")
     }
 }

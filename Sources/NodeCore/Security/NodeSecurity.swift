@@ -8,7 +8,7 @@ package import RPC
 package struct NodeSecurity: Sendable {
     package let authorizer: Authorizer
     package let authenticator: Authenticator
-    package let usage: ClientUsage
+    package let usage: ClientQuotaManager
     /// The credentials for requests to other nodes.
     package let credentials: CallCredentials
     /// `nil` if no listener has TLS.
@@ -18,7 +18,7 @@ package struct NodeSecurity: Sendable {
     package init(_ configuration: NodeConfiguration, logger: Logger) throws {
         authorizer = Authorizer(configuration, logger: logger)
         authenticator = try Authenticator(configuration, authorizer: authorizer)
-        usage = ClientUsage(authorizer)
+        usage = ClientQuotaManager(authorizer)
         credentials = try CallCredentials(ofNode: configuration, logger: logger.of(.connections))
         try authorizer.audit.file?.create()
         if let path = configuration.clusterSecretFile, ClusterSecrets.isExposed(path) {
@@ -27,7 +27,7 @@ package struct NodeSecurity: Sendable {
                 metadata: ["path": "\(path)"])
         }
         let role = TLSContext.Role.server(
-            asksForCertificate: configuration.clientCertificates != .disabled,
+            requestsCertificate: configuration.clientCertificates != .disabled,
             requiresCertificate: configuration.clientCertificates == .required)
         serverTLS =
             configuration.securityProtocols.values.contains(where: \.usesTLS)

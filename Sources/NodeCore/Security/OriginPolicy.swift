@@ -35,7 +35,7 @@ package struct OriginPolicy: Sendable {
         if isSame, !host.isEmpty, parts.first == "https" || isSafeFromRebinding(host) { return nil }
         return Failure(
             .clusterAuthorizationFailed,
-            "requests from origin \(origin.shortened) are not allowed; if you trust that site, add its host name to "
+            "requests from origin \(origin.truncated) are not allowed; if you trust that site, add its host name to "
                 + "the node's console.hosts")
     }
 

@@ -38,7 +38,7 @@ extension Router {
     /// Meters the calls of clients and throttles them by their quotas.
     ///
     /// - Parameter authenticatesNodes: if `false`, the forwarded header is trusted from any caller.
-    package mutating func applyQuotas(_ usage: ClientUsage, authenticatesNodes: Bool) {
+    package mutating func applyQuotas(_ usage: ClientQuotaManager, authenticatesNodes: Bool) {
         intercept { path, isStreaming, handler in
             let kind: QuotaKind
             switch MethodAccess.of(path) {
@@ -55,7 +55,7 @@ extension Router {
     }
 
     private static func throttle(
-        _ call: ServerCall, _ kind: QuotaKind, isStreaming: Bool, _ usage: ClientUsage,
+        _ call: ServerCall, _ kind: QuotaKind, isStreaming: Bool, _ usage: ClientQuotaManager,
         then handler: @escaping (ServerCall) -> Void
     ) {
         let throttle = usage.throttle(kind, of: call.caller)

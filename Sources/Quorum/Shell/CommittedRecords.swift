@@ -11,7 +11,7 @@ struct CommittedRecords: Hashable {
     var isController: Bool
 
     /// Returns why the log must not be truncated to `offset`; `nil` if it may.
-    func objection(toTruncationAt offset: Offset) -> String? {
+    func rejectionReason(toTruncationAt offset: Offset) -> String? {
         guard offset < end else { return nil }
         return
             "the leader's log lacks records from offset \(offset), but those below \(end) are known to "
@@ -19,7 +19,7 @@ struct CommittedRecords: Hashable {
     }
 
     /// Returns why the snapshot must not replace the log; `nil` if it may.
-    func objection(toReplacementBy snapshot: SnapshotID) -> String? {
+    func rejectionReason(toReplacementBy snapshot: SnapshotID) -> String? {
         // An observer that refetches a lost log has already delivered more than the snapshot holds, and loses nothing.
         guard isController, snapshot.endOffset < end else { return nil }
         return

@@ -78,7 +78,7 @@ struct PeerAddresses {
     ///
     /// An unreachable voter may have moved to a bootstrap server's address. The request names the voter, so other
     /// replicas reject it.
-    func respondent(for voter: NodeID) -> NodeID {
+    func destination(for voter: NodeID) -> NodeID {
         let servers = bootstrapIDs
         guard voter >= 0, let failures = failedAttempts[voter], failures >= Self.maxDirectAttempts,
             !servers.isEmpty
@@ -87,10 +87,10 @@ struct PeerAddresses {
         return turn == 0 ? voter : servers[turn - 1]
     }
 
-    /// Records that the voter responded at the address of `respondent`.
-    mutating func found(_ voter: NodeID, at respondent: NodeID, in set: VoterSet?) {
+    /// Records that the voter responded at the address of `destination`.
+    mutating func found(_ voter: NodeID, at destination: NodeID, in set: VoterSet?) {
         failedAttempts[voter] = nil
-        guard respondent != voter, let address = address(of: respondent, in: set) else { return }
+        guard destination != voter, let address = address(of: destination, in: set) else { return }
         learned[voter] = address
     }
 

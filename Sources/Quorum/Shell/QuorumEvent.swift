@@ -77,7 +77,7 @@ struct PeerRequestContext: Sendable {
     /// The addressed replica.
     let peer: NodeID
     /// The actual destination, which is a bootstrap server when a voter may have moved.
-    let respondent: NodeID
+    let destination: NodeID
     /// The state machine's request id; unused for `updateVoter`.
     let id: RequestID
     let purpose: Purpose

@@ -118,8 +118,10 @@ extension QuorumNode {
         to offset: Offset, in running: Participation
     ) throws(LogError) {
         // R10: never truncate committed records, including those committed before the last start.
-        if let objection = committedRecords(of: running).objection(toTruncationAt: offset) {
-            return handleDivergence(objection)
+        if let rejectionReason = committedRecords(of: running).rejectionReason(
+            toTruncationAt: offset)
+        {
+            return handleDivergence(rejectionReason)
         }
         logger.info("truncating the metadata log", metadata: ["offset": "\(offset)"])
         if let acknowledged = running.acknowledged {

@@ -31,9 +31,9 @@ extension QuorumNode {
             replica: ReplicaKey(id: options.local, directory: options.directory), epoch: epoch,
             fetchOffset: commit.firstOffset, lastFetchedEpoch: commit.epochBefore,
             highWatermark: nil, maxWait: .zero, isDurable: false)
-        ask(
+        sendRequest(
             PeerRequestContext(
-                participation: running.number, peer: leader, respondent: leader, id: id,
+                participation: running.number, peer: leader, destination: leader, id: id,
                 purpose: .verification(of: commit, epoch: epoch, before: request), maxBytes: 1),
             PeerRequest(
                 .raft(.fetch(fetch)), maxBytes: 1, metadataLevels: options.metadataLevels),

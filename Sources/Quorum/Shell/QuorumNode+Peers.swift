@@ -27,9 +27,9 @@ extension QuorumNode {
             return verifyLeader(peer, commit, before: request, id: id, in: participation)
         }
         var wire = PeerRequest(.raft(request))
-        var respondent = peer
+        var destination = peer
         switch request {
-        case .vote: respondent = addresses.respondent(for: peer)
+        case .vote: destination = addresses.destination(for: peer)
         case .beginQuorumEpoch: wire.leaderEndpoint = address(of: options.local)
         case .endQuorumEpoch: break
         case .fetch:
@@ -37,21 +37,21 @@ extension QuorumNode {
             wire.metadataLevels = options.metadataLevels
         case .fetchSnapshot: wire.maxBytes = min(options.snapshotChunkBytes, fetchBytes)
         }
-        ask(
+        sendRequest(
             PeerRequestContext(
-                participation: participation.number, peer: peer, respondent: respondent, id: id,
+                participation: participation.number, peer: peer, destination: destination, id: id,
                 purpose: .raft(request), maxBytes: wire.maxBytes), wire, in: participation)
     }
 
-    func ask(
+    func sendRequest(
         _ context: PeerRequestContext, _ request: PeerRequest, in participation: Participation
     ) {
         let set = participation.raft.voterSet
-        guard let address = addresses.address(of: context.respondent, in: set) else {
+        guard let address = addresses.address(of: context.destination, in: set) else {
             return eventLoop.execute { self.handle(.addressUnknown(context)) }
         }
-        peers.ask(
-            context.respondent, at: address, request,
+        peers.sendRequest(
+            context.destination, at: address, request,
             timeout: participation.raft.config.requestTimeout
         ) { [weak self] result in self?.handle(.response(result, to: context)) }
     }
@@ -86,11 +86,11 @@ extension QuorumNode {
         in running: Participation
     ) throws(Failure) {
         let raftResponse = try decodeResponse(response, context)
-        addresses.recordContact(with: context.respondent, at: now)
+        addresses.recordContact(with: context.destination, at: now)
         switch request {
         case .vote:
             addresses.found(
-                context.peer, at: context.respondent, in: running.raft.voterSet)
+                context.peer, at: context.destination, in: running.raft.voterSet)
         case .fetch: fetchBytes = min(fetchBytes * 2, options.maxFetchBytes)
         case .beginQuorumEpoch, .endQuorumEpoch, .fetchSnapshot: break
         }
@@ -146,7 +146,7 @@ extension QuorumNode {
             metadata: ["peer": "\(context.peer)", "request": "\(request)", "error": "\(error)"])
         // A voter's former address may belong to another cluster by now; only a bootstrap server is decisive.
         if error.code == .inconsistentClusterID, !options.isController,
-            address(of: context.respondent).map(options.bootstrapServers.contains) ?? false
+            address(of: context.destination).map(options.bootstrapServers.contains) ?? false
         {
             // The mismatch is permanent, so a broker fails. A controller keeps trying, since its other peers may belong
             // to its cluster.

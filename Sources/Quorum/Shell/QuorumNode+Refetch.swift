@@ -86,7 +86,7 @@ extension QuorumNode {
     /// A leader that the quorum needs stays. It has the state in memory, so its next snapshot is valid.
     func servedCorruptData(_ error: QuorumError, in running: Participation) {
         guard isRunning(running) else { return }
-        if running.raft.isDispensable(now: now) { return awaitRefetch(after: error) }
+        if running.raft.hasMajorityWithoutLeader(now: now) { return awaitRefetch(after: error) }
         running.snapshots.bytesSinceLast = max(
             running.snapshots.bytesSinceLast, options.snapshotBytes)
     }
@@ -116,7 +116,7 @@ extension QuorumNode {
             replica: ReplicaKey(id: options.local, directory: options.directory), epoch: 0,
             fetchOffset: 0, lastFetchedEpoch: .none, highWatermark: nil, maxWait: .zero,
             isDurable: false)
-        peers.ask(
+        peers.sendRequest(
             peer, at: address, PeerRequest(.raft(.fetch(fetch)), maxBytes: 1), timeout: .seconds(1)
         ) { [weak self] result in
             // A failed probe is repeated a second later.

@@ -115,8 +115,9 @@ extension QuorumNode {
 
     /// Replaces the log with a snapshot that is on disk.
     func resetLog(to id: SnapshotID, in running: Participation) throws(LogError) {
-        if let objection = committedRecords(of: running).objection(toReplacementBy: id) {
-            return handleDivergence(objection)
+        if let rejectionReason = committedRecords(of: running).rejectionReason(toReplacementBy: id)
+        {
+            return handleDivergence(rejectionReason)
         }
         logger.info("replacing the metadata log", metadata: ["snapshot": "\(id)"])
         try running.log.reset(to: id)

@@ -156,9 +156,9 @@ extension QuorumNode {
         _ change: VoterChange, _ appended: (Offset) -> Void = { _ in }
     ) throws(VoterChangeError) {
         guard let running else { throw .notLeader(nil, epoch: epoch) }
-        let made = try running.raft.changeVoters(change, now: now)
-        appended(made.offset)
-        perform(made.effects, fetched: nil, in: running)
+        let changeResult = try running.raft.changeVoters(change, now: now)
+        appended(changeResult.offset)
+        perform(changeResult.effects, fetched: nil, in: running)
     }
 
     private func wait(
@@ -218,9 +218,9 @@ extension QuorumNode {
         if leader == options.local { return update(voter, in: running) }
         voter.directory = options.directory
         running.isReportingAddress = true
-        ask(
+        sendRequest(
             PeerRequestContext(
-                participation: running.number, peer: leader, respondent: leader,
+                participation: running.number, peer: leader, destination: leader,
                 id: RequestID(rawValue: 0), purpose: .updateVoter, maxBytes: 0),
             PeerRequest(.updateVoter(voter, epoch: epoch)), in: running)
     }

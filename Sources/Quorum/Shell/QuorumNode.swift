@@ -151,7 +151,7 @@ package final class QuorumNode: @unchecked Sendable {
         if wasLeading {
             try? await eventLoop.scheduleTask(in: Self.resignationGracePeriod) {}.futureResult.get()
         }
-        try? await eventLoop.submit { self.leaveForGood() }.get()
+        try? await eventLoop.submit { self.leavePermanently() }.get()
         await threads.stop()
         try? await eventLoop.submit { self.closeFiles() }.get()
     }
@@ -166,7 +166,7 @@ package final class QuorumNode: @unchecked Sendable {
     }
 
     /// Leaves the quorum; disk operations in progress continue until the threads stop.
-    private func leaveForGood() {
+    private func leavePermanently() {
         switch phase {
         case .created, .away, .corrupt: phase = .ended
         case .running(let running):

@@ -49,7 +49,7 @@ final class HTTP1Exchange: CallStream {
     }
 
     var carriesGRPC: Bool { false }
-    var isAttached: Bool { call != nil }
+    var retainsCall: Bool { call != nil }
     var hasSentHeaders: Bool { head != nil }
     var isWritable: Bool { connection?.context?.channel.isWritable ?? false }
 
@@ -121,7 +121,7 @@ final class HTTP1Exchange: CallStream {
     /// Detaches the exchange from its connection, and returns its call.
     func release() -> ServerCall? {
         defer {
-            call?.releaseHead()
+            call?.releaseHeaders()
             call = nil
             connection = nil
         }

@@ -8,13 +8,13 @@ extension ServerCall {
     /// The bytes that a call has taken from its connection's account.
     struct HeldMemory {
         /// The header fields and the state of the call, until its stream is closed.
-        var head = 0
+        var headers = 0
         /// The message that is arriving or being served.
         var body = 0
         var decoded = 0
         /// The connection counts `body` among its complete requests.
         var isComplete = false
-        var isWrite = false
+        var isProduce = false
         /// While a large message arrives: when it last made progress, and the call's `receivedBytes` then.
         var progress: (time: NIODeadline, bytes: Int)?
     }
@@ -37,23 +37,23 @@ extension ServerCall {
     }
 
     /// Records that the call waits for disks or replicas, so that its client does not count as stalled.
-    package func markAsWrite() {
-        guard !isClosed, !held.isWrite else { return }
-        held.isWrite = true
+    package func markAsProduce() {
+        guard !isClosed, !held.isProduce else { return }
+        held.isProduce = true
         connection.memory.beginWrite()
     }
 
-    func admitHead() -> Bool {
-        guard stream.isAttached else { return true }
+    func admitHeaders() -> Bool {
+        guard stream.retainsCall else { return true }
         let bytes = Self.overheadBytes + stream.headers.listBytes
         guard connection.memory.admit(bytes, to: pool) else { return false }
-        held.head = bytes
+        held.headers = bytes
         return true
     }
 
-    func releaseHead() {
-        connection.memory.release(held.head, to: pool)
-        held.head = 0
+    func releaseHeaders() {
+        connection.memory.release(held.headers, to: pool)
+        held.headers = 0
     }
 
     func admitBody(_ bytes: Int) -> Bool {
@@ -70,9 +70,11 @@ extension ServerCall {
     ///
     /// - Parameter isBackpressured: the server withholds flow-control window while earlier writes wait for disks or
     ///   replicas.
-    func failIfStalled(isExcused: Bool) {
+    func failIfStalled(isBackpressured: Bool) {
         guard !isClosed, let progress = held.progress else { return }
-        if isExcused || receivedBytes - progress.bytes >= held.body / MemoryBudget.progressDivisor {
+        if isBackpressured
+            || receivedBytes - progress.bytes >= held.body / MemoryBudget.minProgressDivisor
+        {
             held.progress = (eventLoop.now, receivedBytes)
         } else if eventLoop.now >= progress.time + TimeAmount(MemoryBudget.stallTime),
             connection.memory.isUnderPressure
@@ -84,7 +86,7 @@ extension ServerCall {
 
     func completeBody() {
         (held.isComplete, held.progress) = (true, nil)
-        connection.changeCompleteBytes(by: held.body)
+        connection.adjustCompleteRequestBytes(by: held.body)
     }
 
     /// Frees the message, and the memory charged for decoding beyond `decoded` bytes.
@@ -94,7 +96,7 @@ extension ServerCall {
         held.progress = nil
         (held.body, held.decoded, held.isComplete) = (0, min(old.decoded, decoded), false)
         connection.memory.release(old.body + old.decoded - held.decoded, to: pool)
-        if old.isComplete { connection.changeCompleteBytes(by: -old.body) }
+        if old.isComplete { connection.adjustCompleteRequestBytes(by: -old.body) }
     }
 
     /// Frees the request of a closed call, whose stream may stay open for as long as the client does not read.
@@ -103,24 +105,25 @@ extension ServerCall {
         assembler = MessageFraming.Assembler()
         discardDeferredBody()
         releaseBody(keepingDecoded: 0)
-        if held.isWrite { connection.memory.endWrite() }
+        if held.isProduce { connection.memory.endWrite() }
     }
 
     /// Returns a reservation that covers a response message until it is sent.
     ///
     /// - Parameter existing: the reservation made before its records were read.
-    func share(for buffers: [ByteBuffer], _ taken: MemoryBudget.Reservation? = nil) -> MemoryBudget
+    func reserveResponse(for buffers: [ByteBuffer], _ existing: MemoryBudget.Reservation? = nil)
+        -> MemoryBudget
         .Reservation?
     {
         let bytes = buffers.reduce(Self.messageOverheadBytes) { $0 + $1.readableBytes }
-        if let taken {
+        if let existing {
             // Transcoded records may have grown.
-            if bytes > taken.byteCount { taken.resize(to: bytes) }
-            return taken
+            if bytes > existing.byteCount { existing.resize(to: bytes) }
+            return existing
         }
         guard pool != .nodes, route?.isStreaming == true || bytes > Self.smallResponseBytes else {
             return nil
         }
-        return connection.memory.share(ofResponse: bytes)
+        return connection.memory.forceReserve(response: bytes)
     }
 }

@@ -224,6 +224,6 @@ extension ServerCall: HTTP2StreamDelegate {
     func streamBecameWritable(_ stream: HTTP2Stream) { becameWritable() }
     func streamClosed(_ stream: HTTP2Stream, _ end: HTTP2StreamEnd) {
         cancel()
-        releaseHead()
+        releaseHeaders()
     }
 }

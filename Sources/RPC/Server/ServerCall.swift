@@ -139,7 +139,7 @@ package final class ServerCall: @unchecked Sendable {
         } else {
             beginMessage(
                 buffers, encoding == .json ? ResponseConstants.json : ResponseConstants.protobuf)
-            stream.send(buffers, holding: share(for: buffers, owner))
+            stream.send(buffers, holding: reserveResponse(for: buffers, owner))
             stream.finish()
             close()
         }
@@ -187,7 +187,7 @@ package final class ServerCall: @unchecked Sendable {
         for (name, value) in headers { fields.add(name, value) }
         stream.sendHeaders(fields, endStream: !hasBody)
         if hasBody {
-            stream.send([page], holding: share(for: [page]))
+            stream.send([page], holding: reserveResponse(for: [page]))
             stream.finish()
         }
         close()
@@ -218,7 +218,7 @@ package final class ServerCall: @unchecked Sendable {
             }
         } else if stream.hasSentHeaders {
             let buffers = [ResponseConstants.errorStart, error.json, ResponseConstants.errorEnd]
-            stream.send(buffers, holding: share(for: buffers))
+            stream.send(buffers, holding: reserveResponse(for: buffers))
             stream.finish()
         } else {
             var headers = HTTP2Headers()
@@ -237,7 +237,7 @@ package final class ServerCall: @unchecked Sendable {
             }
             stream.sendHeaders(headers)
             let buffers = [error.json, ResponseConstants.lineEnd]
-            stream.send(buffers, holding: share(for: buffers))
+            stream.send(buffers, holding: reserveResponse(for: buffers))
             stream.finish()
         }
         close()
@@ -267,14 +267,17 @@ package final class ServerCall: @unchecked Sendable {
     /// Counts a message, and sends the header fields if it is the first.
     private func beginMessage(_ buffers: [ByteBuffer], _ headers: HTTP2Headers) {
         onSend?(buffers.reduce(0) { $0 + $1.readableBytes })
-        guard let note = throttleDescription.take() else { return stream.sendHeaders(headers) }
+        guard let throttleReason = throttleDescription.take() else {
+            return stream.sendHeaders(headers)
+        }
         var headers = headers
-        headers.add(CallCredentials.throttleHeader, PercentCoding.encode(note), isIndexed: false)
+        headers.add(
+            CallCredentials.throttleHeader, PercentCoding.encode(throttleReason), isIndexed: false)
         stream.sendHeaders(headers)
     }
 
     private func sendMessage(_ buffers: [ByteBuffer], holding owner: MemoryBudget.Reservation?) {
-        let owner = share(for: buffers, owner)
+        let owner = reserveResponse(for: buffers, owner)
         guard isGRPC else {
             beginMessage(buffers, ResponseConstants.jsonLines)
             stream.send(buffers + [ResponseConstants.lineEnd], holding: owner)

@@ -131,7 +131,7 @@ final class ServerConnection: @unchecked Sendable {
     }
 
     /// Counts `count` more bytes, or fewer, of complete requests.
-    func changeCompleteBytes(by count: Int) {
+    func adjustCompleteRequestBytes(by count: Int) {
         completeBytes += count
         returnWindow()
     }
@@ -170,7 +170,7 @@ final class ServerConnection: @unchecked Sendable {
             stream.refuse(call)
             return eventLoop.execute { port.channel.close(promise: nil) }
         }
-        guard call.admitHead() else { return stream.refuse(call) }
+        guard call.admitHeaders() else { return stream.refuse(call) }
         scheduleArrivalCheck()
     }
 
@@ -181,9 +181,10 @@ final class ServerConnection: @unchecked Sendable {
             bodyCheck = nil
             let calls = transport?.calls ?? []
             // Long polls are no excuse: a client could use them to have its own window withheld.
-            let isExcused = withheldBytes > 0 && calls.contains { $0.held.isWrite && !$0.isClosed }
+            let isBackpressured =
+                withheldBytes > 0 && calls.contains { $0.held.isProduce && !$0.isClosed }
             for call in calls where call.held.progress != nil {
-                call.failIfStalled(isExcused: isExcused)
+                call.failIfStalled(isBackpressured: isBackpressured)
                 scheduleBodyCheck()
             }
         }

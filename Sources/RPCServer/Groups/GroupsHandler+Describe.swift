@@ -27,7 +27,7 @@ extension GroupsHandler {
         let numbers = Dictionary(grouping: leaders.indices) { leaders[$0] }
         let isLocalOnly = request.localOnly || call.header(BrokerPeers.forwardedHeader) != nil
         let brokers = isLocalOnly ? [groups.local] : numbers.keys.compactMap(\.self).sorted()
-        let gathering = ResultCollector<WireListGroupsResponse>(
+        let collector = ResultCollector<WireListGroupsResponse>(
             count: brokers.count,
             for: call.forService { result in
                 call.end(with: result) { results in
@@ -51,7 +51,7 @@ extension GroupsHandler {
                 }
             })
         for (index, broker) in brokers.enumerated() {
-            let part = part(of: call) { gathering.record($0, at: index) }
+            let part = part(of: call) { collector.record($0, at: index) }
             if broker == groups.local {
                 listLocal(call, part)
             } else if let registration = groups.metadata.current.brokers[broker] {

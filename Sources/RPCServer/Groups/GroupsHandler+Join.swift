@@ -15,7 +15,8 @@ extension GroupsHandler {
             let records =
                 request.hasRecords
                 ? MemberRecords(
-                    request.records, near: !request.rack.isEmpty, for: call, partitions: partitions)
+                    request.records, prefersNearby: !request.rack.isEmpty, for: call,
+                    partitions: partitions)
                 : nil
             let member = MemberConnection(
                 call, group: request.group, records: records, groups: groups
@@ -23,11 +24,11 @@ extension GroupsHandler {
                 if isStatic { remove(member, from: group, on: call.eventLoop) }
             }
             switch coordinator {
-            case .here(let partition):
+            case .local(let partition):
                 member.join(
                     MemberHeartbeat(request, call, TopicNames(groups.metadata.current)),
                     releasesAtOnce: request.revokeImmediately, at: partition)
-            case .elsewhere(let broker):
+            case .remote(let broker):
                 var request = request
                 // This broker reads the member's records itself, so the coordinator is not asked for them.
                 request.clearRecords()

@@ -99,9 +99,9 @@ struct GroupsHandler: Sendable {
     ) {
         findCoordinator(for: access, call) { coordinator throws(Failure) in
             switch coordinator {
-            case .here(let partition):
+            case .local(let partition):
                 try here(partition)
-            case .elsewhere(let broker):
+            case .remote(let broker):
                 peers.forward(call, to: broker) { error in
                     guard error.code == .notCoordinator || error.isUnprocessed,
                         call.eventLoop.now < end

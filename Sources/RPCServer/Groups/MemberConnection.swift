@@ -13,8 +13,8 @@ final class MemberConnection: @unchecked Sendable {
 
     private enum Coordinator {
         case none
-        case here(GroupPartition, MemberStream)
-        case elsewhere(ClientStream)
+        case local(GroupPartition, MemberStream)
+        case remote(ClientStream)
     }
 
     private let call: ServerCall
@@ -65,7 +65,7 @@ final class MemberConnection: @unchecked Sendable {
                 self.handle(event)
             }
         }
-        attach(.here(partition, stream))
+        attach(.local(partition, stream))
     }
 
     func join(
@@ -73,14 +73,14 @@ final class MemberConnection: @unchecked Sendable {
     ) throws(Failure) {
         let stream = try peers.join(request, at: broker, for: call) { event, size in
             self.eventLoop.runNow {
-                if case .elsewhere(let stream) = self.coordinator { stream.consume(size) }
+                if case .remote(let stream) = self.coordinator { stream.consume(size) }
                 self.handle(event)
             }
         } onEnd: { reason in
             self.eventLoop.runNow { self.fail(reason) }
         }
         begin()
-        attach(.elsewhere(stream))
+        attach(.remote(stream))
     }
 
     private func begin() {
@@ -184,7 +184,7 @@ final class MemberConnection: @unchecked Sendable {
         guard !call.isClosed else { return }
         // The member keeps consuming, and rejoins through another broker. Its coordinator detects that this broker is
         // gone.
-        if case .elsewhere = coordinator { coordinator = .none }
+        if case .remote = coordinator { coordinator = .none }
         fail(reason)
     }
 
@@ -198,9 +198,9 @@ final class MemberConnection: @unchecked Sendable {
     private func detach(isGone: Bool) {
         switch coordinator {
         case .none: break
-        case .here(let partition, let stream): partition.streamEnded(stream, isGone: isGone)
-        case .elsewhere(let stream) where isGone: stream.cancel()
-        case .elsewhere(let stream):
+        case .local(let partition, let stream): partition.streamEnded(stream, isGone: isGone)
+        case .remote(let stream) where isGone: stream.cancel()
+        case .remote(let stream):
             // G1: one owner per partition. The coordinator treats the end of the stream as a leave, so delay it: a
             // disconnected member may keep consuming for a session timeout, or rejoin meanwhile.
             eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(sessionTimeout.nanoseconds)) {

@@ -62,14 +62,14 @@ final class MemberRecords: @unchecked Sendable {
         var route: RelayedRoute
         var phase = Phase.idle
 
-        init(_ assigned: WireAssignedPartition, near: Bool) {
+        init(_ assigned: WireAssignedPartition, prefersNearby: Bool) {
             partition = PartitionName(topic: assigned.topic, partition: assigned.partition)
             topicID = assigned.topicID
             if assigned.hasCommittedOffset { position = Offset(assigned.committedOffset) }
             if assigned.hasCommittedLeaderEpoch, assigned.committedLeaderEpoch >= 0 {
                 lastEpoch = LeaderEpoch(assigned.committedLeaderEpoch)
             }
-            route = RelayedRoute(prefersNearby: near)
+            route = RelayedRoute(prefersNearby: prefersNearby)
         }
     }
 
@@ -77,7 +77,7 @@ final class MemberRecords: @unchecked Sendable {
     private let eventLoop: any EventLoop
     private let partitions: PartitionService
     private let reset: WireOffsetReset
-    private let isNear: Bool
+    private let prefersNearbyReplicas: Bool
     private let maxBytes: Int
     private var readers: [PartitionName: PartitionReader] = [:]
     private var ready = Deque<PartitionReader>()
@@ -100,9 +100,10 @@ final class MemberRecords: @unchecked Sendable {
 
     /// - Parameter prefersNearby: whether to read from nearby replicas, not only from leaders.
     init(
-        _ wanted: WireRecordDelivery, near: Bool, for call: ServerCall, partitions: PartitionService
+        _ wanted: WireRecordDelivery, prefersNearby: Bool, for call: ServerCall,
+        partitions: PartitionService
     ) {
-        isNear = near
+        prefersNearbyReplicas = prefersNearby
         self.call = call
         eventLoop = call.eventLoop
         self.partitions = partitions
@@ -126,7 +127,7 @@ final class MemberRecords: @unchecked Sendable {
                 readers[name] = old
                 others[name] = nil
             } else {
-                readers[name] = PartitionReader(assigned, near: isNear)
+                readers[name] = PartitionReader(assigned, prefersNearby: prefersNearbyReplicas)
             }
         }
         for reader in others.values { end(reader) }
@@ -187,8 +188,8 @@ final class MemberRecords: @unchecked Sendable {
         }
         reader.phase = .fetching(fetch)
         switch step {
-        case .leader(let asks):
-            if asks { request.rack = partitions.rack }
+        case .leader(let selectsReplica):
+            if selectsReplica { request.rack = partitions.rack }
             partitions.perform(request, fetch)
         case .replica(let replica):
             partitions.fetch(request, from: replica, fetch)
@@ -200,7 +201,7 @@ final class MemberRecords: @unchecked Sendable {
         by step: RelayedRoute.Step
     ) {
         switch (result, step) {
-        case (.success(let outcome), .leader(asks: true)):
+        case (.success(let outcome), .leader(selectsReplica: true)):
             let replica = outcome.preferredReplica.map {
                 partitions.nearest(of: reader.partition, named: $0)
             }

@@ -214,7 +214,7 @@ package final class LogCleaner: @unchecked Sendable {
         while let segment = try compaction.next() {
             let retired = onLoop(of: replica) { replica.install(segment) } ?? nil
             // Also needed if the segment was not installed, to roll back the swap.
-            try segment.concludeSwap()
+            try segment.finalizeSwap()
             guard let retired else { return nil }
             onLoop(of: replica) { replica.retention.delete(retired) }
         }

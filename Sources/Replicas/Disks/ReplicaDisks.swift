@@ -341,15 +341,15 @@ package final class ReplicaDisks: Sendable {
     }
 
     /// Estimates the bytes that recovery still has to verify.
-    func bytesToCheck() -> Int {
+    func bytesToRecover() -> Int {
         let folders = placement.withLock { $0.disk }
         return folders.reduce(0) { sum, entry in
-            sum + disks[entry.value].directory.bytesToCheck(entry.key.name)
+            sum + disks[entry.value].directory.bytesToRecover(entry.key.name)
         }
     }
 
     /// Removes the files of deleted logs and interrupted moves.
-    func removeLeftovers() {
+    func removeOrphanedFiles() {
         for (disk, copies) in zip(disks, leftoverCopies) {
             do throws(LogError) {
                 for copy in copies {

@@ -163,7 +163,7 @@ extension ReplicaManager {
                 paused = (opened, highWatermark)
             case .busy where !move.isCancelled:
                 move.throttle.sleep(.milliseconds(2))
-            case .busy, .gone, nil:
+            case .busy, .unavailable, nil:
                 copy.abandon()
                 throw .closed
             }

@@ -49,7 +49,7 @@ package final class ReplicaEnvironment: Sendable {
     }
 
     /// Runs `body` on a storage thread, unless the broker stops first; the next start completes skipped work.
-    func onPool(_ body: @escaping @Sendable () -> Void) {
+    func onStorageThread(_ body: @escaping @Sendable () -> Void) {
         pool.run(body)
     }
 }

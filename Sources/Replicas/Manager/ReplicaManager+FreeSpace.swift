@@ -23,7 +23,7 @@ extension ReplicaManager {
         // A hung disk must not accumulate checks.
         guard !isCheckingFreeSpace else { return }
         isCheckingFreeSpace = true
-        onPool { [self] in
+        onStorageThread { [self] in
             for disk in disks.disks { disk.checkFreeSpace() }
             controlLoop.execute { self.isCheckingFreeSpace = false }
         }
@@ -37,7 +37,7 @@ extension ReplicaManager {
                 "a log directory is full; leadership moves to other brokers where possible until space is freed",
                 metadata: ["path": "\(path)", "reason": "\(reason)"])
             // Updates the space reserve, which is kept for writes that must succeed on a full disk.
-            onPool { disk.checkFreeSpace() }
+            onStorageThread { disk.checkFreeSpace() }
         } else {
             logger.info("a log directory has free space again", metadata: ["path": "\(path)"])
         }

@@ -15,7 +15,7 @@ extension ReplicaManager {
         _ replica: Replica, _ opened: OpenedLog, corruptFrom end: Offset? = nil,
         isCorrupt: Bool = true
     ) {
-        onPool { [self] in
+        onStorageThread { [self] in
             let outcome = Self.verify(opened, corruptFrom: end, isCorrupt: isCorrupt)
             replica.eventLoop.execute {
                 self.opened(replica, outcome.map { ($0, replica.highWatermark) })
@@ -60,7 +60,7 @@ extension ReplicaManager {
 
     /// Truncates a corrupt log and returns it to the replica; the caller has called `pendingOperations.begin`.
     func repair(_ replica: Replica, _ corrupt: CorruptLog) {
-        onPool { [self] in
+        onStorageThread { [self] in
             let failure: LogError?
             do throws(LogError) {
                 try corrupt.opened.log.truncateCorruption(at: corrupt.offset)

@@ -20,7 +20,9 @@ extension ReplicaManager {
     package var isReady: Bool {
         // A later failure must not make the broker appear to be starting.
         if wasReady { return true }
-        guard case .done = startup, awaitedOpenings.isEmpty, environment.reports.isSettled else {
+        guard case .done = startup, pendingRequiredLogs.isEmpty,
+            environment.reports.hasNoPendingReports
+        else {
             return false
         }
         wasReady = true
@@ -32,7 +34,7 @@ extension ReplicaManager {
     func start(with image: MetadataImage) {
         startup = .removingUnassigned(newest: image)
         guard pendingOperations.begin() else { return }
-        onPool { [self, disks, options] in
+        onStorageThread { [self, disks, options] in
             disks.removeUnassigned { id in
                 image.partition(id)?.leader.map { $0 != options.nodeID } ?? false
             }
@@ -48,21 +50,22 @@ extension ReplicaManager {
             return start(with: newest)
         }
         startup = .done
-        trustMetadata()
+        enableReplicaDeletion()
         recoveryProgress.start(logs: newest.partitions(on: broker).count)
         // The estimate is needed only if recovery is slow.
         controlLoop.scheduleTask(in: .seconds(1)) { [self] in
             guard !recoveryProgress.isComplete else { return }
-            onPool { [self] in recoveryProgress.setRemaining(bytes: disks.bytesToCheck()) }
+            onStorageThread { [self] in recoveryProgress.setRemaining(bytes: disks.bytesToRecover())
+            }
         }
         // A fenced broker is assigned no new replicas.
-        assignedBefore = Set(newest.partitions(on: broker))
-        onPool { [disks] in disks.removeLeftovers() }
+        assignedAtRegistration = Set(newest.partitions(on: broker))
+        onStorageThread { [disks] in disks.removeOrphanedFiles() }
         update(to: newest, MetadataDelta(), isFirst: true)
     }
 
     /// Records that an awaited log has opened or failed to open; callable on any thread.
-    func awaitedOpeningEnded(_ id: TopicPartition) {
-        controlLoop.execute { [self] in awaitedOpenings.remove(id) }
+    func requiredLogOpenCompleted(_ id: TopicPartition) {
+        controlLoop.execute { [self] in pendingRequiredLogs.remove(id) }
     }
 }

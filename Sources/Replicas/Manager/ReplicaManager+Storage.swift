@@ -8,8 +8,8 @@ import Storage
 
 /// Opening, deleting, checkpointing and closing logs on storage threads.
 extension ReplicaManager {
-    package func onPool(_ body: @escaping @Sendable () -> Void) {
-        environment.onPool(body)
+    package func onStorageThread(_ body: @escaping @Sendable () -> Void) {
+        environment.onStorageThread(body)
     }
 
     // MARK: Opening
@@ -29,17 +29,17 @@ extension ReplicaManager {
             guard pendingOperations.begin() else { break }
             folders[replica.folder] = replica.id
             let absence = LogAbsence(
-                wasAssignedBefore: assignedBefore.contains(replica.id),
+                wasAssignedBefore: assignedAtRegistration.contains(replica.id),
                 hasUnusableDirectories: !disks.unusable.isEmpty,
                 hasLostDirectories: hasLostDirectories, mayMetadataBeOlder: mayMetadataBeOlder)
             waiting.append(
                 LogOpenRequest(
                     replica: replica, absence: absence, brokerEpoch: epoch,
-                    isAwaited: awaitedOpenings.contains(replica.id), recovery: recovery))
+                    isAwaited: pendingRequiredLogs.contains(replica.id), recovery: recovery))
         }
         let threads = openQueue.add(
             waiting, isUrgent: isUrgent, maxThreads: pools.storage.threadCount)
-        for _ in 0..<threads { onPool { [self] in openBatch() } }
+        for _ in 0..<threads { onStorageThread { [self] in openBatch() } }
     }
 
     /// Opens a batch of queued logs, and then yields the thread to other work.
@@ -48,7 +48,7 @@ extension ReplicaManager {
             guard let next = openQueue.next() else { return }
             open(next)
         }
-        onPool { [self] in openBatch() }
+        onStorageThread { [self] in openBatch() }
     }
 
     private func open(_ opening: LogOpenRequest) {
@@ -77,7 +77,8 @@ extension ReplicaManager {
                         "partition": "\(folder)", "offset": "\(offset)", "error": "\(error)",
                     ])
                 let corrupt = CorruptLog(
-                    opened: opened, offset: offset, endsAtOffset: report?.lacksOnlyItsEnd ?? false,
+                    opened: opened, offset: offset,
+                    endsAtOffset: report?.isOnlyTailMissing ?? false,
                     readError: report?.readError)
                 result = .success((.corrupt(corrupt), highWatermark))
             } else if let known = opening.recovery.abandoned, log.logEndOffset < known.requiredEnd {
@@ -102,7 +103,7 @@ extension ReplicaManager {
         replica.eventLoop.execute { [self] in
             opened(replica, result)
             // Last, so that the broker does not count as ready before the replica has queued its reports.
-            if opening.isAwaited { awaitedOpeningEnded(replica.id) }
+            if opening.isAwaited { requiredLogOpenCompleted(replica.id) }
         }
     }
 
@@ -151,7 +152,7 @@ extension ReplicaManager {
                 remove(opened, of: replica)
             case .closed(isRemoved: false):
                 // The broker is stopping, so the log is closed cleanly like any other.
-                onPool { [self] in
+                onStorageThread { [self] in
                     attempt("close a log cleanly", opened.log.folder) { () throws(LogError) in
                         try opened.disk.directory.closeLog(opened.log)
                     }
@@ -228,7 +229,7 @@ extension ReplicaManager {
     /// Like `remove`, for a log that failed to open.
     func removeUnopened(_ replica: Replica) {
         let folder = replica.folder
-        onPool { [self] in
+        onStorageThread { [self] in
             attempt("remove a log", folder.name) { () throws(LogError) in
                 try disks.removeUnopened(folder, topicID: replica.id.topic)
             }
@@ -363,7 +364,7 @@ extension ReplicaManager {
                 }
             }
         }
-        await onPool(each: logs.map(\.opened)) { [self] opened in
+        await onStorageThreads(each: logs.map(\.opened)) { [self] opened in
             attempt("close a log cleanly", opened.log.folder) { () throws(LogError) in
                 try opened.disk.directory.closeLog(opened.log)
             }
@@ -390,7 +391,7 @@ extension ReplicaManager {
     }
 
     /// Calls `body` for each log, spread over all storage threads, and waits for completion.
-    private func onPool(
+    private func onStorageThreads(
         each logs: [OpenedLog], _ body: @escaping @Sendable (OpenedLog) -> Void
     ) async {
         let count = pools.storage.threadCount

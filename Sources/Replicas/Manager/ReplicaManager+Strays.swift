@@ -28,7 +28,7 @@ extension ReplicaManager {
                 throw Failure(
                     .invalidRequest, "the replica of \(folder) has records, or is being opened")
             }
-            onPool { [self] in
+            onStorageThread { [self] in
                 do throws(LogError) {
                     try disks.replace(empty, in: folder, by: stray, of: replica.id.topic, on: disk)
                 } catch {

@@ -44,9 +44,9 @@ package final class ReplicaManager: @unchecked Sendable {
     package var onReady: (() -> Void)?
     var startup = Startup.new
     /// The partitions whose logs must open before the broker serves; see `PartitionAssignment.isAwaited`.
-    var awaitedOpenings: Set<TopicPartition> = []
+    var pendingRequiredLogs: Set<TopicPartition> = []
     /// The partitions that were assigned here at registration; see `LogAbsence`.
-    var assignedBefore: Set<TopicPartition> = []
+    var assignedAtRegistration: Set<TopicPartition> = []
     var wasReady = false
     private var settings: BrokerSettings
     /// The partition that occupies each folder, until the folder is deleted.
@@ -211,7 +211,7 @@ package final class ReplicaManager: @unchecked Sendable {
     }
 
     /// Trusts removals again: all remaining logs are assigned here, so any later removal is newer than they are.
-    func trustMetadata() {
+    func enableReplicaDeletion() {
         dispositions.mayBeOlder = false
         disks.setDispositions(dispositions)
     }
@@ -230,7 +230,7 @@ package final class ReplicaManager: @unchecked Sendable {
         guard case .done = startup, !delta.removedTopics.isEmpty, pendingOperations.begin() else {
             return
         }
-        onPool { [self] in
+        onStorageThread { [self] in
             disks.removeDeletedStrays()
             pendingOperations.end()
         }
@@ -255,7 +255,7 @@ package final class ReplicaManager: @unchecked Sendable {
             let assignment = PartitionAssignment(state)
             let isUrgent =
                 !isFirst || mayMetadataBeOlder || assignment.isAwaited(from: options.nodeID)
-            if isFirst, isUrgent { awaitedOpenings.insert(id) }
+            if isFirst, isUrgent { pendingRequiredLogs.insert(id) }
             let replica: Replica
             if let present = self.replica(id) {
                 replica = present
@@ -398,7 +398,7 @@ package final class ReplicaManager: @unchecked Sendable {
         if waitingForFolder[replica.folder] === replica { waitingForFolder[replica.folder] = nil }
         environment.reports.forget(replica.id)
         moves.cancel(replica.id)
-        assignedBefore.remove(replica.id)
+        assignedAtRegistration.remove(replica.id)
         guard pendingOperations.begin() else { return }
         replica.eventLoop.execute { [self] in
             switch replica.close(isRemoved: true) {

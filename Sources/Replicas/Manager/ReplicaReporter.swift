@@ -60,7 +60,7 @@ package final class ReplicaReporter: @unchecked Sendable {
     }
 
     /// Whether no report is pending, ignoring offers, which are repeated until the broker serves.
-    var isSettled: Bool {
+    var hasNoPendingReports: Bool {
         eventLoop.preconditionInEventLoop()
         return pending.values.allSatisfy(\.isOffer)
     }

@@ -22,7 +22,7 @@ package final class LeadingReplica: @unchecked Sendable {
     var lastServedOffsets: [NodeID: Offset] = [:]
     /// The followers' latest fetch state.
     private var followers: [FollowedPartition] = []
-    var purges = PurgeGuard()
+    var purges = TombstonePurgeGuard()
     /// The disk reads for followers, at most one each.
     var followerReads: [NodeID: FollowerRead] = [:]
 
@@ -31,7 +31,7 @@ package final class LeadingReplica: @unchecked Sendable {
     /// The feeds of the partition's listeners in this broker.
     var feeds: [PartitionFeed] = []
     /// The transactions that may write; lazy because most partitions never see one.
-    private(set) lazy var admission = TransactionAdmission()
+    private(set) lazy var admission = TransactionVerificationQueue()
 
     init(_ core: PartitionLeader) {
         self.core = core

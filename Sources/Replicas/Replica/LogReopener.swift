@@ -96,7 +96,7 @@ struct LogReopener: ReplicaComponent {
         guard let log = replica.repair.takeCorruptLog()?.opened.log else {
             return manager.pendingOperations.end()
         }
-        environment.onPool {
+        environment.onStorageThread {
             try? log.close(clean: false)
             eventLoop.execute {
                 // S16: the directory may fail before the log is opened again, and lose its unsynced records.
@@ -127,7 +127,7 @@ struct LogReopener: ReplicaComponent {
     private func reread(_ file: UnreadableFile, of log: Log, after error: LogError, failures: Int) {
         eventLoop.scheduleTask(in: ReplicaManager.backoff(after: failures)) {
             guard replica.log === log else { return stopRereading() }
-            environment.onPool {
+            environment.onStorageThread {
                 var file = file
                 let isUnreadable = file.isStillUnreadable()
                 eventLoop.execute { [file] in

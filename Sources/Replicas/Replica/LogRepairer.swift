@@ -43,7 +43,7 @@ package struct LogRepairer: ReplicaComponent {
         replica.repairState.corruptRanges.reason = reason
         guard let offset, replica.repairState.corruptRanges.startSearch(at: offset) else { return }
         let search = log.searchPastCorruption(offset)
-        environment.onPool {
+        environment.onStorageThread {
             let range = search().map { offset..<max($0, offset + 1) }
             eventLoop.execute { replica.repairState.corruptRanges.add(range) }
         }

@@ -276,7 +276,7 @@ package struct LogRetention: ReplicaComponent {
         let (environment, eventLoop, name) = (self.environment, self.eventLoop, self.name)
         let disk = replica.inService?.disk
         let run: @Sendable (@escaping @Sendable () -> Void) -> Void =
-            disk?.threads.run ?? environment.onPool
+            disk?.threads.run ?? environment.onStorageThread
         // A full disk needs the space at once; reads of these files have to start over.
         let delay = TimeAmount.nanoseconds(
             disk?.isFull == true ? 0 : replica.settings.fileDeleteDelay.nanoseconds)

@@ -44,15 +44,16 @@ extension Replica {
     /// - Parameter queryCoordinator: requests the number of the open transaction, unless the leader knows it already.
     package func verifyTransaction(
         _ producer: ProducerEpoch, of transactionalID: String,
-        askCoordinator: @escaping (TransactionGate.Entry, ServiceCall<Int64>) -> Void,
+        queryCoordinator:
+            @escaping (TransactionVerificationCache.Entry, ServiceCall<Int64>) -> Void,
         then next: @escaping (Failure?) -> Void
     ) {
         eventLoop.preconditionInEventLoop()
         guard let leader else { return next(unavailable()) }
-        let entry = TransactionGate.Entry(
+        let entry = TransactionVerificationCache.Entry(
             transactionalID: transactionalID, producer: producer, participant: .partition(id))
         leader.admission.admit(entry) { [self] completion in
-            askCoordinator(entry, ServiceCall(node: self, on: eventLoop, completion))
+            queryCoordinator(entry, ServiceCall(node: self, on: eventLoop, completion))
         } then: { [self] result in
             guard case .failure(let error) = result else { return next(nil) }
             // Producers do not expect coordinator errors or `PRODUCER_FENCED` from a partition.
@@ -108,11 +109,11 @@ extension Replica {
                     "nothing was written to \(name): transactional records need a transactional id"
                 )
             }
-            let entry = TransactionGate.Entry(
+            let entry = TransactionVerificationCache.Entry(
                 transactionalID: transactionalID,
                 producer: ProducerEpoch(id: header.producerID, epoch: header.producerEpoch),
                 participant: .partition(id))
-            guard leader.admission.gate.number(of: entry) != nil else {
+            guard leader.admission.cache.number(of: entry) != nil else {
                 throw Failure(
                     .notEnoughReplicas,
                     "nothing was written to \(name): the transaction has just ended, or has to be confirmed again"
@@ -156,7 +157,7 @@ extension Replica {
         let producer = marker.decision.producer
         // T8: a marker ends only the transaction that it was sent for, which the gate knows by number.
         guard
-            leader.admission.gate.end(
+            leader.admission.cache.end(
                 producerID: producer.id, in: marker.participant, number: marker.number)
         else { return }
         do throws(LogError) {

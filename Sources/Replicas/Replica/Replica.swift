@@ -159,7 +159,7 @@ package final class Replica: @unchecked Sendable {
         /// Another operation is using the log; try again soon.
         case busy
         /// No log is in service.
-        case gone
+        case unavailable
     }
 
     /// Lends the log to a storage thread, which returns it, or a copy, through `ReplicaManager.opened`.
@@ -171,10 +171,10 @@ package final class Replica: @unchecked Sendable {
         case .paused:
             return .busy
         case .opening, .offline, .closed:
-            return .gone
+            return .unavailable
         case .open(let opened, let role):
             guard !retention.isBusy else { return .busy }
-            guard let manager, manager.pendingOperations.begin() else { return .gone }
+            guard let manager, manager.pendingOperations.begin() else { return .unavailable }
             enter(.paused(role, assignedBefore: assignment))
             return .paused(opened, highWatermark: highWatermark)
         }

@@ -13,7 +13,7 @@ struct ReplicaFlusher: ReplicaComponent {
         fileprivate var isScheduled = false
         fileprivate var isFlushing = false
         /// Whether a flush was requested while another one was running, and has not started yet.
-        fileprivate var needsAnother = false
+        fileprivate var needsAnotherFlush = false
         fileprivate var hasConfirmedUnsynced = false
         fileprivate var waiters: [(end: Offset, body: () -> Void)] = []
         /// When the last flush started, from which `flush.policy=interval` counts.
@@ -23,9 +23,9 @@ struct ReplicaFlusher: ReplicaComponent {
 
         /// Marks a flush as running; if one is running already, returns false and requests another after it.
         mutating func begin() -> Bool {
-            needsAnother = isFlushing
+            needsAnotherFlush = isFlushing
             isFlushing = true
-            return !needsAnother
+            return !needsAnotherFlush
         }
     }
 
@@ -107,7 +107,7 @@ struct ReplicaFlusher: ReplicaComponent {
         }
         let durableEnd = log.completeFlush(ticket)
         replica.madeDurable(to: durableEnd)
-        if replica.flushState.needsAnother { schedule() }
+        if replica.flushState.needsAnotherFlush { schedule() }
         releaseWaiters(upTo: durableEnd)
     }
 

@@ -49,7 +49,8 @@ package struct ReplicaTraffic: ReplicaComponent {
         let reported = replica.trafficState.reported
         let shouldReport =
             isComplete
-            ? load != .zero : isActive ? load.differsNoticeably(from: reported) : load != reported
+            ? load != .zero
+            : isActive ? load.differsSignificantly(from: reported) : load != reported
         guard shouldReport else { return nil }
         replica.trafficState.reported = load
         return load
@@ -57,7 +58,7 @@ package struct ReplicaTraffic: ReplicaComponent {
 }
 
 extension PartitionLoad {
-    fileprivate func differsNoticeably(from reported: PartitionLoad) -> Bool {
+    fileprivate func differsSignificantly(from reported: PartitionLoad) -> Bool {
         func differs(_ new: Int64, _ old: Int64, byAtLeast least: Int64) -> Bool {
             abs(new - old) >= max(least, old / 10)
         }

@@ -34,7 +34,7 @@ package final class FollowerFeed: @unchecked Sendable {
     /// The partitions whose replica on the follower is being added, and so is throttled.
     private var copies = Deque<FollowedPartition>()
     /// The throttle's grant for the next response to one of them.
-    private var copyTurn: ReplicationThrottle.Reservation?
+    private var copyReservation: ReplicationThrottle.Reservation?
     private var copiedAt = MonotonicTime.zero
     private var isCopyingLater = false
     /// The bytes of responses that the connection may not have sent yet.
@@ -228,32 +228,32 @@ package final class FollowerFeed: @unchecked Sendable {
                 return
             }
             let throttle = stream.copyThrottle
-            let turn = copyTurn ?? throttle.reserve(now: now)
-            copyTurn = turn
-            let pause = throttle.wait(for: turn, now: now)
+            let reservation = copyReservation ?? throttle.reserve(now: now)
+            copyReservation = reservation
+            let pause = throttle.wait(for: reservation, now: now)
             guard pause == .zero else { return serveCopies(in: pause) }
             copies.removeFirst()
             partition.queue = nil
-            guard let response = response(for: partition, maxBytes: turn.bytes) else {
-                endCopyTurn(copied: 0)
+            guard let response = response(for: partition, maxBytes: reservation.bytes) else {
+                endCopyReservation(copied: 0)
                 continue
             }
             let progress = partition.replica.leader.map {
                 CatchUpProgress(offset: response.fetchOffset, end: $0.core.logEndOffset)
             }
-            endCopyTurn(
+            endCopyReservation(
                 copied: response.content.byteCount,
-                isOutrun: progress?.isOutpaced(since: partition.copyProgress) ?? false)
+                isOutpaced: progress?.isOutpaced(since: partition.copyProgress) ?? false)
             partition.copyProgress = progress
             copiedAt = now
             deliver([response])
         }
     }
 
-    private func endCopyTurn(copied bytes: Int, isOutrun: Bool = false) {
-        guard let turn = copyTurn else { return }
-        copyTurn = nil
-        stream.copyThrottle.settle(turn, copied: bytes, isOutpaced: isOutrun)
+    private func endCopyReservation(copied bytes: Int, isOutpaced: Bool = false) {
+        guard let reservation = copyReservation else { return }
+        copyReservation = nil
+        stream.copyThrottle.settle(reservation, copied: bytes, isOutpaced: isOutpaced)
     }
 
     private func serveCopies(in pause: Duration) {
@@ -295,7 +295,7 @@ package final class FollowerFeed: @unchecked Sendable {
     func end() {
         eventLoop.preconditionInEventLoop()
         isClosed = true
-        endCopyTurn(copied: 0)
+        endCopyReservation(copied: 0)
         ready = []
         readyLarge = []
         copies = []

@@ -67,7 +67,8 @@ final class ReplicaFetcher: @unchecked Sendable {
     private var isSendScheduled = false
     private var heartbeat: RepeatedTask?
     private let copies: ReplicationThrottle
-    private lazy var turns = ThrottledFetchScheduler(copies, on: eventLoop) { [weak self] in
+    private lazy var throttledFetches = ThrottledFetchScheduler(copies, on: eventLoop) {
+        [weak self] in
         self?.fetch($0)
     }
 
@@ -109,8 +110,8 @@ final class ReplicaFetcher: @unchecked Sendable {
     func follow(_ replica: Replica, position: PartitionFollower.Position, isCopying: Bool) {
         eventLoop.preconditionInEventLoop()
         if case .closed = connectionState { return }
-        turns.remove(replica.id)
-        if isCopying { turns.add(replica.id) }
+        throttledFetches.remove(replica.id)
+        if isCopying { throttledFetches.add(replica.id) }
         followed[replica.id] = PartitionFetchState(replica: replica, position: position)
         report(replica.id, position)
         connectIfNeeded()
@@ -119,10 +120,10 @@ final class ReplicaFetcher: @unchecked Sendable {
     /// Starts or stops throttling a replica.
     func update(_ id: TopicPartition, isCopying: Bool) {
         eventLoop.preconditionInEventLoop()
-        guard followed[id] != nil, turns.contains(id) != isCopying else { return }
+        guard followed[id] != nil, throttledFetches.contains(id) != isCopying else { return }
         if isCopying {
-            turns.add(id)
-        } else if turns.remove(id) {
+            throttledFetches.add(id)
+        } else if throttledFetches.remove(id) {
             fetch(id)
         }
     }
@@ -132,14 +133,14 @@ final class ReplicaFetcher: @unchecked Sendable {
         eventLoop.preconditionInEventLoop()
         guard let entry = followed[id], entry.position.leaderEpoch <= leaderEpoch else { return }
         followed[id] = nil
-        turns.remove(id)
+        throttledFetches.remove(id)
         scheduleUpdate(of: id)
     }
 
     func close() {
         eventLoop.preconditionInEventLoop()
         disconnect()
-        turns.releaseAll()
+        throttledFetches.releaseAll()
         connectionState = .closed
         followed = [:]
     }
@@ -173,7 +174,7 @@ final class ReplicaFetcher: @unchecked Sendable {
         }
         connectionState = .none
         changedPartitions = []
-        turns.releaseAll()
+        throttledFetches.releaseAll()
         heartbeat?.cancel()
         heartbeat = nil
     }
@@ -240,9 +241,9 @@ final class ReplicaFetcher: @unchecked Sendable {
         followed[id]?.position = position
         guard !entry.isFetchPending || hasMoved else { return scheduleUpdate(of: id) }
         followed[id]?.isFetchPending = false
-        guard turns.contains(id) else { return fetch(id) }
+        guard throttledFetches.contains(id) else { return fetch(id) }
         // No write waits for the position of a throttled replica.
-        turns.requestFetch(id, hasStarted: position.offset > position.logStartOffset)
+        throttledFetches.requestFetch(id, hasStarted: position.offset > position.logStartOffset)
     }
 
     private func fetch(_ id: TopicPartition) {
@@ -319,7 +320,7 @@ final class ReplicaFetcher: @unchecked Sendable {
             if case .batches(let bytes) = response.content,
                 bytes.readableBytes > 0 || entry.position.offset >= response.highWatermark
             {
-                turns.received(
+                throttledFetches.received(
                     response.id, bytes: bytes.readableBytes, hasMore: response.hasMore,
                     at: CatchUpProgress(offset: entry.position.offset, end: response.highWatermark))
             }
@@ -351,7 +352,7 @@ final class ReplicaFetcher: @unchecked Sendable {
         }
         followed[id]?.isFetchPending = false
         followed[id]?.failures += 1
-        turns.failed(id)
+        throttledFetches.failed(id)
         let pause =
             isFull
             ? options.fullBackoff

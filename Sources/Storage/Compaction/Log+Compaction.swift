@@ -3,7 +3,7 @@ package import Essentials
 /// Compaction, which runs on another thread and installs its results in the log.
 ///
 /// The steps are `compactionSnapshot`; a `LogCompaction` on any thread; for each segment that it writes, `install` and
-/// then `CompactedSegment.concludeSwap` on any thread; and finally `compacted`.
+/// then `CompactedSegment.finalizeSwap` on any thread; and finally `compacted`.
 ///
 /// A compacted log has no gaps: removed batches are replaced by one empty batch per leader epoch
 /// (`RecordBatches.placeholder`). Recovery, followers and readers therefore detect missing bytes as in any log, and
@@ -62,7 +62,7 @@ extension Log {
 
     /// Replaces the source segments with `compacted`.
     ///
-    /// - Returns: the replaced segments, to be removed after `concludeSwap`; `nil` if the log has changed since.
+    /// - Returns: the replaced segments, to be removed after `finalizeSwap`; `nil` if the log has changed since.
     package func install(_ compacted: CompactedSegment) throws(LogError) -> RetiredSegments? {
         guard unavailableReason == nil, compacted.generation == generation,
             let first = segments.firstIndex(where: { $0.baseOffset == compacted.baseOffset }),
@@ -131,14 +131,14 @@ package struct CompactedSegment: Sendable {
     var name: SegmentName { SegmentName(baseOffset) }
 
     /// Completes the swap that `Log.install` started, or cancels it if not installed; blocks, on any thread.
-    package func concludeSwap() throws(LogError) {
+    package func finalizeSwap() throws(LogError) {
         // After a failed sync it is unknown which files are on disk, so all of them stay until the next start.
         try health.check()
         let segment = Segment(
             baseOffset: baseOffset, directory: directory, size: size, durableSize: size,
             index: index, fileSystem: fileSystem, interval: index.interval)
         try health.watch { () throws(FileError) in
-            try folder.concludeSwap { segment.writeIndex() }
+            try folder.finalizeSwap { segment.writeIndex() }
         }
     }
 }

@@ -98,7 +98,7 @@ package struct LogCompaction: ~Copyable {
     package mutating func prepare() throws(LogError) -> Bool {
         try snapshot.health.check()
         // Conclude a swap that an earlier compaction left unfinished on a full disk.
-        try snapshot.health.watch { () throws(FileError) in try snapshot.files.concludeSwap() }
+        try snapshot.health.watch { () throws(FileError) in try snapshot.files.finalizeSwap() }
         // Only one swap may be in progress.
         try snapshot.health.watch { () throws(FileError) in
             try snapshot.files.endFailedSwap(permit: snapshot.permit)
@@ -182,7 +182,7 @@ package struct LogCompaction: ~Copyable {
     /// Writes the next segment that differs from its sources, or returns `nil` after the last.
     ///
     /// The segment is durable and its swap committed. Pass it to `Log.install`, and then call
-    /// `CompactedSegment.concludeSwap` regardless of the result.
+    /// `CompactedSegment.finalizeSwap` regardless of the result.
     /// - Throws: as `prepare`, and `closed` if the log was truncated or closed.
     package mutating func next() throws(LogError) -> CompactedSegment? {
         while nextItem < snapshot.items.count, snapshot.items[nextItem].baseOffset < endOffset {

@@ -112,7 +112,7 @@ extension LogDirectory {
     }
 
     /// Estimates the bytes that recovery must check in `folder`; 0 if the log is open or opening.
-    package func bytesToCheck(_ folder: String) -> Int {
+    package func bytesToRecover(_ folder: String) -> Int {
         let entry = state.withLock { $0.logs[folder] }
         let directory = "\(path)/\(folder)"
         guard entry.phase.needsCheck, let names = try? fileSystem.contents(of: directory) else {

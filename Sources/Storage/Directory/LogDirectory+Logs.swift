@@ -19,7 +19,7 @@ extension LogDirectory {
             let entry = state.logs[folder]
             var checkpoint = entry.checkpointed.checkpoint
             // A unique generation keeps out checkpoints of an earlier log in the same folder.
-            checkpoint.generation = openings.add(1, ordering: .relaxed).newValue << 32
+            checkpoint.generation = logOpenCount.add(1, ordering: .relaxed).newValue << 32
             checkpoint.hasProducers = entry.hasProducers
             state.logs.setPhase(.open(generation: checkpoint.generation), of: folder)
             return (checkpoint, entry.phase.trust)
@@ -127,4 +127,4 @@ extension LogDirectory {
 }
 
 /// Counts log openings across all directories, so that generations are unique in the process.
-private let openings = Atomic<UInt64>(0)
+private let logOpenCount = Atomic<UInt64>(0)

@@ -69,7 +69,7 @@ extension LogFolder {
     /// Step 4, after the old segments are retired; cancels the swap if step 3 was not done.
     ///
     /// - Parameter beforeEnd: called only if the swap is installed, before the marker is removed.
-    func concludeSwap(beforeEnd: () -> Void = {}) throws(FileError) {
+    func finalizeSwap(beforeEnd: () -> Void = {}) throws(FileError) {
         _ = try renameRetired()
         try withState { state, fileSystem throws(FileError) in
             if state.swap?.isInstalled == true { beforeEnd() }
@@ -80,12 +80,12 @@ extension LogFolder {
     /// Concludes a swap that failed earlier, before another is prepared with `permit`.
     func endFailedSwap(permit: UInt64) throws(FileError) {
         let isLeft = try withState { state, _ in self.permit == permit && state.swap != nil }
-        if isLeft { try concludeSwap() }
+        if isLeft { try finalizeSwap() }
     }
 
     /// Completes or cancels any swap, and withdraws the permit of a compaction in progress.
     func resolveSwap() throws(FileError) {
-        if withdrawPermit() { try concludeSwap() }
+        if withdrawPermit() { try finalizeSwap() }
     }
 
     /// Withdraws the permit, and leaves everything else to the next start.

@@ -107,15 +107,15 @@ package struct LocalFileSystem: FileSystem {
     }
 
     package func space(at path: String) throws(FileError) -> FileSystemSpace? {
-        var figures = statvfs()
-        guard statvfs(path, &figures) == 0 else {
+        var statistics = statvfs()
+        guard statvfs(path, &statistics) == 0 else {
             throw FileError("stat the file system of", path, code: errno)
         }
-        let block = Int(clamping: figures.f_frsize)
-        let free = Int(clamping: figures.f_bavail).multipliedReportingOverflow(by: block)
+        let block = Int(clamping: statistics.f_frsize)
+        let free = Int(clamping: statistics.f_bavail).multipliedReportingOverflow(by: block)
         // As in `df`: blocks reserved for the superuser are excluded.
-        let used = Int(clamping: figures.f_blocks) - Int(clamping: figures.f_bfree)
-        let total = (max(0, used) + Int(clamping: figures.f_bavail))
+        let used = Int(clamping: statistics.f_blocks) - Int(clamping: statistics.f_bfree)
+        let total = (max(0, used) + Int(clamping: statistics.f_bavail))
             .multipliedReportingOverflow(by: block)
         return FileSystemSpace(
             free: free.overflow ? .max : free.partialValue,

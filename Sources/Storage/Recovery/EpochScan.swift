@@ -49,7 +49,9 @@ struct EpochScan {
     }
 
     /// The epoch of the last batch if no other batch confirms it.
-    var loneLastEpoch: LeaderEpoch? { runs.last.flatMap { $0.batchCount == 1 ? $0.epoch : nil } }
+    var unconfirmedLastEpoch: LeaderEpoch? {
+        runs.last.flatMap { $0.batchCount == 1 ? $0.epoch : nil }
+    }
 
     /// Whether the epoch file belongs to another log.
     var isFileForeign: Bool { contradictions > 1 }

@@ -27,7 +27,7 @@ extension LogRecovery {
             try scanHeaders(segments[...], in: &scan)
         }
         epochs = scan.epochs
-        loneLastEpoch = scan.loneLastEpoch
+        unconfirmedLastEpoch = scan.unconfirmedLastEpoch
     }
 
     /// Trims the epochs to the recovered log.

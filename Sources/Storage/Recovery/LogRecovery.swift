@@ -50,7 +50,7 @@ struct LogRecovery {
     /// The contents of the epoch file.
     var storedEpochs: EpochCache?
     /// The epoch of the last batch, if no other scanned header has it.
-    var loneLastEpoch: LeaderEpoch?
+    var unconfirmedLastEpoch: LeaderEpoch?
     /// The failed reads of the epoch scan, by segment base offset.
     var failedReads: [Offset: SegmentWalk.FailedRead] = [:]
 
@@ -384,7 +384,7 @@ struct LogRecovery {
         case .corrupt:
             quarantinedSegments = rest.map(\.name)
             if position < last.size || last.hasReserve { last.limit(to: position) }
-            report.lacksOnlyItsEnd = reason == nil || endsInZeros
+            report.isOnlyTailMissing = reason == nil || endsInZeros
             report.outcome = .corrupt(
                 at: end.offset, reason ?? .missingRecords(from: end.offset, to: checkpoint.floor))
         }

@@ -28,7 +28,7 @@ package struct RecoveryReport: Sendable, Hashable {
 
     package var outcome = Outcome.trusted
     /// Whether the only corruption is that the log ends too early.
-    package var lacksOnlyItsEnd = false
+    package var isOnlyTailMissing = false
     /// The number of bytes whose checksums were verified.
     package var checkedBytes = 0
     /// Leftovers of interrupted work, which were removed.

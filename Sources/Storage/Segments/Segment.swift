@@ -356,12 +356,12 @@ final class Segment {
     /// Rebuilds the index from the batches.
     @discardableResult
     func rebuildIndex() throws(LogError) -> SegmentIndex {
-        let made = try walk(SegmentIndex(baseOffset: baseOffset, interval: interval))
-        index = made
+        let rebuiltIndex = try walk(SegmentIndex(baseOffset: baseOffset, interval: interval))
+        index = rebuiltIndex
         isIndexNew = true
         writtenIndexSize = nil
-        if !isCopy { writeIndex(made) }
-        return made
+        if !isCopy { writeIndex(rebuiltIndex) }
+        return rebuiltIndex
     }
 
     /// Adopts the index that recovery built.

@@ -49,7 +49,7 @@ import Testing
     private let connection: KafkaConnection
 
     init() throws {
-        var routes = KafkaRoutes(handlers: [KafkaVersions()])
+        var routes = KafkaRoutes(handlers: [KafkaApiVersions()])
         routes.serve(Kafka.Produce.self, 3...12, .init(isPipelined: true)) { [started] _, call in
             call.exchange.onCancel = { started.cancelled += 1 }
             started.produces.append(call)
@@ -57,7 +57,7 @@ import Testing
         routes.serve(Kafka.Heartbeat.self, 0...4) { [started] _, call in
             started.heartbeats.append(call)
         }
-        let door = KafkaHandler(
+        let kafkaHandler = KafkaHandler(
             routes: routes, maxRequestBytes: 1 << 20,
             security: try NodeSecurity(.defaults, logger: Logger(label: "test")),
             logger: Logger(label: "test"))
@@ -72,7 +72,7 @@ import Testing
         }
         channel.closeFuture.whenComplete { _ in account.close() }
         connection = KafkaConnection(
-            door, caller: ServiceCallTests.caller, memory: account, on: channel.eventLoop)
+            kafkaHandler, caller: ServiceCallTests.caller, memory: account, on: channel.eventLoop)
         try channel.pipeline.syncOperations.addHandlers([reads, connection.unsent, connection])
         channel.connect(to: try SocketAddress(ipAddress: "127.0.0.1", port: 1), promise: nil)
     }
@@ -156,9 +156,10 @@ import Testing
         var whole = ByteBuffer(integer: Int32(frame.readableBytes))
         whole.writeBuffer(&frame)
         try channel.writeInbound(whole)
-        let answer = try #require(try channel.readOutbound(as: ByteBuffer.self))
+        let responseFrame = try #require(try channel.readOutbound(as: ByteBuffer.self))
         let (id, response) = try Kafka.ApiVersions.response(
-            from: try #require(answer.getSlice(at: 4, length: answer.readableBytes - 4)), version: 0
+            from: try #require(
+                responseFrame.getSlice(at: 4, length: responseFrame.readableBytes - 4)), version: 0
         )
         #expect(id == 7 && response.error == .unsupportedVersion)
         #expect(response.apiKeys == [.init(apiKey: 18, minVersion: 0, maxVersion: 4)])
@@ -167,9 +168,10 @@ import Testing
 
     @Test func apiVersionsListsTheSupportedAPIs() throws {
         try send(Kafka.ApiVersions.self, .init(), version: 3, id: 1)
-        let answer = try #require(try channel.readOutbound(as: ByteBuffer.self))
+        let responseFrame = try #require(try channel.readOutbound(as: ByteBuffer.self))
         let response = try Kafka.ApiVersions.response(
-            from: try #require(answer.getSlice(at: 4, length: answer.readableBytes - 4)), version: 3
+            from: try #require(
+                responseFrame.getSlice(at: 4, length: responseFrame.readableBytes - 4)), version: 3
         ).response
         let others = KafkaAPITable.entries.map(\.key).filter { $0 != 18 }
         #expect(response.apiKeys.map(\.apiKey) == others + [18])

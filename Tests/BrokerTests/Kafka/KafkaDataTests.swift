@@ -85,8 +85,8 @@ import Testing
         try await withTopic { client, id in
             var written = ["0"]
             for version in 3...12 as ClosedRange<Int16> {
-                let answer = try await produce(["v\(version)"], version: version, &client)
-                #expect(answer.error == nil && answer.baseOffset == Int64(written.count))
+                let produced = try await produce(["v\(version)"], version: version, &client)
+                #expect(produced.error == nil && produced.baseOffset == Int64(written.count))
                 written.append("v\(version)")
             }
             for version in 4...17 as ClosedRange<Int16> {
@@ -161,8 +161,8 @@ import Testing
                 deleted.topics.first?.partitions.map(\.error) == [.unknownTopicID, .unknownTopicID])
             let unknown = try await produce(["x"], partition: 7, &client)
             #expect(unknown.error == .unknownTopicOrPartition)
-            let senseless = try await produce(["x"], acks: 2, &client)
-            #expect(senseless.error == .invalidRequiredAcks)
+            let invalidAcks = try await produce(["x"], acks: 2, &client)
+            #expect(invalidAcks.error == .invalidRequiredAcks)
         }
     }
 
@@ -170,8 +170,8 @@ import Testing
         try await withTopic { client, id in
             let request = produceRequest(["quiet"], acks: 0)
             try await client.send(Kafka.Produce.self, request, version: 9)
-            let loud = try await produce(["loud"], &client)
-            #expect(loud.baseOffset == 2)
+            let acknowledged = try await produce(["loud"], &client)
+            #expect(acknowledged.baseOffset == 2)
             try await client.send(
                 Kafka.Produce.self, produceRequest(["lost"], partition: 7, acks: 0), version: 9)
             do {
@@ -263,10 +263,10 @@ import Testing
                 // A leader suggests only followers that have fetched recently.
                 try await cluster.eventually("a replica is named") {
                     let response = try await client.roundTrip(Kafka.Fetch.self, request)
-                    let answer = try #require(response.topics.first?.partitions.first)
-                    guard answer.preferredReadReplica >= 0 else { return false }
-                    #expect(answer.error == nil && answer.preferredReadReplica == 2)
-                    #expect(answer.records?.readableBytes == 0)
+                    let partitionData = try #require(response.topics.first?.partitions.first)
+                    guard partitionData.preferredReadReplica >= 0 else { return false }
+                    #expect(partitionData.error == nil && partitionData.preferredReadReplica == 2)
+                    #expect(partitionData.records?.readableBytes == 0)
                     return true
                 }
             }

@@ -45,10 +45,10 @@ import Testing
         _ client: inout Connection
     ) async throws -> Kafka.JoinGroup.Response {
         let request = joinRequest(group, member: member, instance: instance)
-        let answer = try await client.roundTrip(Kafka.JoinGroup.self, request, version: version)
-        guard answer.error == .memberIDRequired else { return answer }
+        let response = try await client.roundTrip(Kafka.JoinGroup.self, request, version: version)
+        guard response.error == .memberIDRequired else { return response }
         #expect(version >= 4 && member == "" && instance == nil)
-        return try await join(group, member: answer.memberID, version: version, &client)
+        return try await join(group, member: response.memberID, version: version, &client)
     }
 
     private func sync(
@@ -81,7 +81,7 @@ import Testing
         _ offset: Int64, in group: String, member: String = "", epoch: Int32 = -1,
         topic: (name: String, id: TopicID), version: Int16 = 9, _ client: inout Connection
     ) async throws -> ErrorCode? {
-        let answer = try await client.roundTrip(
+        let response = try await client.roundTrip(
             Kafka.OffsetCommit.self,
             .init(
                 groupID: group, memberEpoch: epoch, memberID: member,
@@ -90,7 +90,7 @@ import Testing
                         name: topic.name, topicID: topic.id,
                         partitions: [.init(partition: 1, offset: offset, metadata: "m")])
                 ]), version: version)
-        return try #require(answer.topics.first?.partitions.first).error
+        return try #require(response.topics.first?.partitions.first).error
     }
 
     @Test func aMemberJoinsAndLeavesInEveryVersion() async throws {
@@ -220,9 +220,9 @@ import Testing
                 for other in [1, 2, 3] as [NodeID] where other != coordinator {
                     try await cluster.block(other, coordinator)
                 }
-                let place = try cluster.offsetsPartition(of: "g")
-                cluster.elect(coordinator, isr: [coordinator], of: place)
-                try await cluster.awaitLeader(coordinator, of: place)
+                let groupPartition = try cluster.offsetsPartition(of: "g")
+                cluster.elect(coordinator, isr: [coordinator], of: groupPartition)
+                try await cluster.awaitLeader(coordinator, of: groupPartition)
                 try await cluster.eventually("the groups are loaded again") {
                     try await sendHeartbeat("g", joined, &client) != .coordinatorLoadInProgress
                 }
@@ -268,7 +268,7 @@ import Testing
     private func fetch(
         _ groups: [String], _ id: TopicID, version: Int16, _ client: inout Connection
     ) async throws -> [[Int64]] {
-        let answer = try await client.roundTrip(
+        let response = try await client.roundTrip(
             Kafka.OffsetFetch.self,
             .init(
                 groupID: groups[0], topics: [.init(name: "t", partitions: [0, 1])],
@@ -276,10 +276,10 @@ import Testing
                     .init(
                         groupID: $0, topics: [.init(name: "t", topicID: id, partitions: [0, 1])])
                 }), version: version)
-        #expect(answer.error == nil && answer.groups.allSatisfy { $0.error == nil })
+        #expect(response.error == nil && response.groups.allSatisfy { $0.error == nil })
         return version < 8
-            ? answer.topics.map { $0.partitions.map(\.offset) }
-            : answer.groups.flatMap { $0.topics.map { $0.partitions.map(\.offset) } }
+            ? response.topics.map { $0.partitions.map(\.offset) }
+            : response.groups.flatMap { $0.topics.map { $0.partitions.map(\.offset) } }
     }
 
     @Test func otherBrokersRespondWithNotCoordinator() async throws {
@@ -317,12 +317,12 @@ import Testing
                 rebalanceTimeoutMilliseconds: 30_000, subscribedTopicNames: ["t"], topics: [])
             var assigned: [Int32] = []
             try await cluster.eventually("each has half") {
-                let answer = try await client.roundTrip(Kafka.ConsumerGroupHeartbeat.self, member)
-                #expect(answer.error == nil && answer.memberID == "kafka")
-                member.memberEpoch = answer.memberEpoch
+                let response = try await client.roundTrip(Kafka.ConsumerGroupHeartbeat.self, member)
+                #expect(response.error == nil && response.memberID == "kafka")
+                member.memberEpoch = response.memberEpoch
                 member.subscribedTopicNames = nil
                 member.rebalanceTimeoutMilliseconds = -1
-                if let topics = answer.assignment?.topics {
+                if let topics = response.assignment?.topics {
                     assigned = topics.flatMap(\.partitions)
                     #expect(topics.allSatisfy { $0.topicID == id })
                     member.topics = topics.map {
@@ -376,13 +376,13 @@ import Testing
             #expect(try await list(states: ["completingrebalance"]) == [waiting])
             #expect(try await list(types: ["consumer"]) == [])
 
-            let answer = try await client.roundTrip(
+            let response = try await client.roundTrip(
                 Kafka.DescribeGroups.self,
                 .init(groupIDs: ["g", "i", "k"], includeAuthorizedOperations: true))
-            #expect(answer.groups.map(\.groupState) == ["CompletingRebalance", "Empty", "Dead"])
-            #expect(answer.groups.map(\.error) == [nil, nil, .groupIDNotFound])
-            #expect(answer.groups.first?.members.first?.clientID == "test")
-            #expect(answer.groups.first?.protocolData == "range")
+            #expect(response.groups.map(\.groupState) == ["CompletingRebalance", "Empty", "Dead"])
+            #expect(response.groups.map(\.error) == [nil, nil, .groupIDNotFound])
+            #expect(response.groups.first?.members.first?.clientID == "test")
+            #expect(response.groups.first?.protocolData == "range")
             let newer = try await client.roundTrip(
                 Kafka.ConsumerGroupDescribe.self, .init(groupIDs: ["g"]))
             #expect(newer.groups.map(\.error) == [.groupIDNotFound])

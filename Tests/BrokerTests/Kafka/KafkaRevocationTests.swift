@@ -60,7 +60,7 @@ import Testing
 
     /// The handler of a large request runs on another event loop than its connection.
     @Test(arguments: [0, 1_048_500])
-    func aJoinThatWaitsForAnotherMemberEndsWithTheGroupsACL(metadataBytes: Int) async throws {
+    func aPendingJoinFailsWhenTheGroupACLIsRevoked(metadataBytes: Int) async throws {
         try await withBroker { cluster, client in
             let join = Kafka.JoinGroup.Request(
                 groupID: "g", sessionTimeoutMilliseconds: 600_000,
@@ -91,29 +91,32 @@ import Testing
                     groupID: "g", memberID: "m", memberEpoch: 0,
                     rebalanceTimeoutMilliseconds: 30_000, subscribedTopicRegex: "t.*", topics: []))
             #expect(joined.error == nil)
-            var beat = Kafka.ConsumerGroupHeartbeat.Request(
+            var heartbeat = Kafka.ConsumerGroupHeartbeat.Request(
                 groupID: "g", memberID: "m", memberEpoch: joined.memberEpoch)
             var assignment = joined.assignment
             try await cluster.eventually("the member has the topic") {
-                let response = try await client.roundTrip(Kafka.ConsumerGroupHeartbeat.self, beat)
-                beat.memberEpoch = response.memberEpoch
+                let response = try await client.roundTrip(
+                    Kafka.ConsumerGroupHeartbeat.self, heartbeat)
+                heartbeat.memberEpoch = response.memberEpoch
                 assignment = response.assignment ?? assignment
                 return assignment?.topics.isEmpty == false
             }
             try await cluster.change([read(.topic("u"), exists: false)])
             #expect(
-                try await client.roundTrip(Kafka.ConsumerGroupHeartbeat.self, beat).error == nil)
+                try await client.roundTrip(Kafka.ConsumerGroupHeartbeat.self, heartbeat).error
+                    == nil)
 
             try await cluster.change([read(.topic("t"), exists: false)])
-            let denied = try await client.roundTrip(Kafka.ConsumerGroupHeartbeat.self, beat)
+            let denied = try await client.roundTrip(Kafka.ConsumerGroupHeartbeat.self, heartbeat)
             #expect(denied.error == .topicAuthorizationFailed && denied.assignment == nil)
             let described = try await client.roundTrip(
                 Kafka.ConsumerGroupDescribe.self, .init(groupIDs: ["g"]))
             #expect(described.groups.map(\.error) == [.topicAuthorizationFailed])
             #expect(described.groups.first?.errorMessage?.contains("'t'") == false)
-            beat.memberEpoch = -1
+            heartbeat.memberEpoch = -1
             #expect(
-                try await client.roundTrip(Kafka.ConsumerGroupHeartbeat.self, beat).error == nil)
+                try await client.roundTrip(Kafka.ConsumerGroupHeartbeat.self, heartbeat).error
+                    == nil)
         }
     }
 

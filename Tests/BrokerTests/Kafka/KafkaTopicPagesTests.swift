@@ -25,7 +25,7 @@ import Testing
         return image
     }
 
-    @Test func eachPageBeginsWhereTheLastOneEnded() throws {
+    @Test func eachPageResumesAtTheCursor() throws {
         let image = try image()
         var request = Request(responsePartitionLimit: 2)
         var pages: [[String]] = []

@@ -70,7 +70,7 @@ import Testing
         #expect(copied > 30 << 20 && slowFraction < 0.1)
     }
 
-    @Test func copyingNeverStopsAndRecoversWhenClientsWriteLess() {
+    @Test func replicationNeverStopsAndRecoversWhenLoadDrops() {
         var broker = broker(load: 395 << 20)
         for _ in 0..<100 { #expect(broker.run() >= AdaptiveThrottleRate.minRate) }
         #expect(broker.run(seconds: 100).copied < 8 << 20)

@@ -21,11 +21,12 @@ import Testing
                 topic: try cluster.createTopic("t", replicas: [1, 2]), partition: 0)
             _ = try await cluster.produce(["a"], to: "t", at: 1)
             disk.fill("\(cluster.directory)/1")
-            let refusal = await #expect(throws: Failure.self) {
+            let rejection = await #expect(throws: Failure.self) {
                 try await cluster.produce(["lost"], to: "t", at: 1)
             }
             #expect(
-                refusal?.isRetriable == true && refusal?.message.contains("no free space") == true)
+                rejection?.isRetriable == true
+                    && rejection?.message.contains("no free space") == true)
             try await cluster.eventually("broker 2 leads alone") {
                 let state = try cluster.partition(id)
                 return state.leader == 2 && state.isr == [2] && state.offlineReplicas == [1]
@@ -50,11 +51,11 @@ import Testing
             let path = "\(cluster.directory)/1"
             disk.fill(path)
             for _ in 0..<2 {
-                let refusal = await #expect(throws: Failure.self) {
+                let rejection = await #expect(throws: Failure.self) {
                     try await cluster.produce(["lost"], to: "t", at: 1)
                 }
-                #expect(refusal?.isRetriable == false)
-                #expect(refusal?.message.contains(path) == true)
+                #expect(rejection?.isRetriable == false)
+                #expect(rejection?.message.contains(path) == true)
             }
             #expect(try await cluster.consume("t", at: 1) == ["a"])
             // The disk is still full when the broker starts.
@@ -76,7 +77,7 @@ import Testing
     }
 
     @Test("The state reported for a replica depends on whether another could lead")
-    func corrections() {
+    func reportedStateDependsOnOtherEligibleLeaders() {
         func reported(
             leader: NodeID?, isr: [NodeID], offline: [NodeID] = [], isFull: Bool = true,
             isLast: Bool = false

@@ -281,10 +281,10 @@ import Testing
             let move = LogDirsService.Move(
                 partition: PartitionName(topic: "t", partition: 0), directory: target.directory.path
             )
-            let refusal = try service.start(
+            let rejection = try service.start(
                 [move], bytesPerSecond: 0, for: ServiceCallTests.caller)[0]
-            #expect(refusal?.code == .kafkaStorageError)
-            #expect(refusal?.message.contains("is full") == true)
+            #expect(rejection?.code == .kafkaStorageError)
+            #expect(rejection?.message.contains("is full") == true)
             #expect(manager.moves.all.isEmpty)
         }
     }
@@ -306,11 +306,11 @@ import Testing
         reports.report(first, .offline, logEpoch: 3)
         reports.report(second, .offline)
         while requests.withLock({ $0.count }) < 2 { try await Task.sleep(for: .milliseconds(5)) }
-        #expect(try await !loop.submit { reports.isSettled }.get())
+        #expect(try await !loop.submit { reports.hasNoPendingReports }.get())
         // The newest report wins, but keeps the log epoch of the one that it replaces.
         reports.report(first, .online)
         isDown.withLock { $0 = false }
-        while try await !loop.submit({ reports.isSettled }).get() {
+        while try await !loop.submit({ reports.hasNoPendingReports }).get() {
             try await Task.sleep(for: .milliseconds(5))
         }
         let last = try #require(requests.withLock { $0.last })

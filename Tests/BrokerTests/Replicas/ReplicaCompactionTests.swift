@@ -129,7 +129,7 @@ struct ReplicaCompactionTests {
     }
 
     @Test("An idle topic is eventually compacted")
-    func quiet() async throws {
+    func idleTopicIsCompacted() async throws {
         try await ReplicaCluster.run(brokers: [1], configure: quick) { cluster in
             _ = try cluster.createTopic("t", replicas: [1])
             set(["cleanup.policy": "compact", "flush.policy": "os"], in: cluster)

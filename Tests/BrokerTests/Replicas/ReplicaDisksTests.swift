@@ -45,7 +45,7 @@ struct ReplicaDisksTests {
             fullDisk.fail(nil)
             let new = try disks.openLog(folder, topicID: .random(), config: LogConfig())
             #expect(new.log.logEndOffset == 0)
-            disks.removeLeftovers()
+            disks.removeOrphanedFiles()
             #expect(try disks.disks[0].directory.deletedFolders() == [])
             disks.close(clean: false, brokerEpoch: .none)
         }
@@ -226,7 +226,7 @@ struct ReplicaDisksTests {
     }
 
     @Test("D14: a directory that another process has locked does not count as failed")
-    func inUse() throws {
+    func lockedDirectoryIsNotFailed() throws {
         defer { try? FileManager.default.removeItem(atPath: path) }
         let other = try LogDirectory.open(path + "/b")
         #expect(throws: LogError.inUse(directory: path + "/b")) { _ = try several() }
@@ -234,7 +234,7 @@ struct ReplicaDisksTests {
     }
 
     @Test("Of two copies of a log, the one created under the later registration is used")
-    func copies() throws {
+    func laterRegistrationsCopyWins() throws {
         defer { try? FileManager.default.removeItem(atPath: path) }
         let (old, new) = (try several(["a"]), try several(["b"]))
         for (disks, epoch) in [(old, BrokerEpoch(5)), (new, BrokerEpoch(6))] {
@@ -295,7 +295,7 @@ struct ReplicaDisksTests {
     }
 
     @Test("Neither of two copies is used if the creation order of one is unreadable")
-    func unreadableOrder() throws {
+    func unreadableCreationOrder() throws {
         defer { try? FileManager.default.removeItem(atPath: path) }
         for name in ["a", "b"] {
             let disks = try several([name])
@@ -343,7 +343,7 @@ struct ReplicaDisksTests {
     }
 
     @Test("The copy of a running move is not mistaken for the leftover of an earlier one")
-    func leftoversOfMoves() throws {
+    func runningMoveIsNotALeftover() throws {
         defer { try? FileManager.default.removeItem(atPath: path) }
         let left = "\(path)/a/t-0.1.future"
         try FileManager.default.createDirectory(
@@ -354,7 +354,7 @@ struct ReplicaDisksTests {
         let target = try #require(disks.disks.first { $0 !== disk })
         let copy = try LogCopy(of: folder(0), from: disk.directory, to: target.directory)
         try copy.copy(try #require(log.copyPlan()))
-        disks.removeLeftovers()
+        disks.removeOrphanedFiles()
         #expect(!FileManager.default.fileExists(atPath: left))
         _ = try copy.finish(log, highWatermark: 1)
         #expect(try target.directory.openLog("t-0").0.logEndOffset == 1)
@@ -410,7 +410,7 @@ struct ReplicaDisksTests {
         disks = try several(["a"])
         disks.setDispositions(LogDispositions(broker: 1, deletedTopics: [topicID]))
         disks.removeUnassigned()
-        disks.removeLeftovers()
+        disks.removeOrphanedFiles()
         let names = try FileManager.default.contentsOfDirectory(atPath: path + "/a")
         #expect(!names.contains { $0.hasPrefix("t-") }, "\(names)")
         disks.close(clean: false, brokerEpoch: .none)

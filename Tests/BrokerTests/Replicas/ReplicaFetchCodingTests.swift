@@ -83,10 +83,10 @@ struct ReplicaFetchCodingTests {
         #expect(wire.partitions[1].divergingEpoch == 3)
         #expect(wire.partitions[2].error == "FENCED_LEADER_EPOCH")
 
-        let answers = try ReplicaFetchCoding.decodeResponses(message)
-        #expect(answers.map(\.id) == [id, other, other, other])
-        #expect(answers.allSatisfy { $0.hasMore && $0.fetchOffset == 20 && $0.fetchID == 7 })
-        guard case .batches(let bytes) = answers[3].content else {
+        let responses = try ReplicaFetchCoding.decodeResponses(message)
+        #expect(responses.map(\.id) == [id, other, other, other])
+        #expect(responses.allSatisfy { $0.hasMore && $0.fetchOffset == 20 && $0.fetchID == 7 })
+        guard case .batches(let bytes) = responses[3].content else {
             Issue.record("no batches")
             return
         }

@@ -38,7 +38,7 @@ struct ReplicaManagerTests {
         }
     }
 
-    @Test func manyPartitionsTakeWritesAtOnce() async throws {
+    @Test func manyPartitionsAcceptConcurrentWrites() async throws {
         try await ReplicaCluster.run { cluster in
             _ = try cluster.createTopic("t", partitions: 12)
             try await withThrowingTaskGroup(of: Void.self) { group in
@@ -65,7 +65,7 @@ struct ReplicaManagerTests {
     @Test(
         "P16: acks=all times out as unknown while an in-sync replica is silent; acks=1 does not wait"
     )
-    func aSilentInSyncReplicaHoldsBackAcksAll() async throws {
+    func anUnresponsiveInSyncReplicaBlocksAcksAll() async throws {
         try await ReplicaCluster.run { cluster in
             _ = try cluster.createTopic("t")
             _ = try await cluster.produce(["first"], to: "t", at: 1)
@@ -88,7 +88,7 @@ struct ReplicaManagerTests {
     }
 
     @Test("L6: a silent follower leaves the ISR and writes resume; it catches up and rejoins")
-    func aSilentFollowerLeavesAndReturns() async throws {
+    func anUnresponsiveFollowerLeavesAndRejoinsTheISR() async throws {
         try await ReplicaCluster.run(maxReplicaLag: .seconds(1)) { cluster in
             let id = TopicPartition(topic: try cluster.createTopic("t"), partition: 0)
             _ = try await cluster.produce(["first"], to: "t", at: 1)
@@ -175,7 +175,7 @@ struct ReplicaManagerTests {
     }
 
     @Test("C12: a topic recreated under its old name inherits nothing")
-    func aTopicCreatedAgainIsEmpty() async throws {
+    func aRecreatedTopicIsEmpty() async throws {
         try await ReplicaCluster.run { cluster in
             let old = try cluster.createTopic("t")
             _ = try await cluster.produce(["old"], to: "t", at: 1)
@@ -213,7 +213,7 @@ struct ReplicaManagerTests {
     @Test(
         "P1: a topic that the metadata has lost keeps its records, and is restored with them",
         arguments: [true, false])
-    func metadataAreLost(whileBrokersRun: Bool) async throws {
+    func topicLostFromTheMetadataIsRestored(whileBrokersRun: Bool) async throws {
         try await ReplicaCluster.run { cluster in
             let topic = try cluster.createTopic("t")
             for value in ["a", "b"] { _ = try await cluster.produce([value], to: "t", at: 1) }
@@ -246,7 +246,7 @@ struct ReplicaManagerTests {
     }
 
     @Test("Replicas whose logs are newer than the metadata report that and truncate nothing")
-    func metadataAreOlderThanLogs() async throws {
+    func metadataIsOlderThanLogs() async throws {
         try await ReplicaCluster.run { cluster in
             let topic = try cluster.createTopic("t")
             let id = TopicPartition(topic: topic, partition: 0)
@@ -328,7 +328,7 @@ struct ReplicaManagerTests {
         }
     }
 
-    @Test func batchesStayCompressedAsTheirProducerOrTheirTopicWants() async throws {
+    @Test func batchesUseTheProducersOrTheTopicsCodec() async throws {
         try await ReplicaCluster.run { cluster in
             _ = try cluster.createTopic("kept")
             _ = try cluster.createTopic("packed")

@@ -280,10 +280,11 @@ struct ReplicaProducersTests {
             }
 
             // The result survives a round trip through the wire format.
-            let answer = outcome.buffers.reduce(into: ByteBuffer()) {
+            let encoded = outcome.buffers.reduce(into: ByteBuffer()) {
                 $0.writeImmutableBuffer($1)
             }
-            let response = try PayloadEncoding.protobuf.decode(WireFetchResponse.self, from: answer)
+            let response = try PayloadEncoding.protobuf.decode(
+                WireFetchResponse.self, from: encoded)
             #expect(response.lastStableOffset == 7)
             #expect(response.abortedTransactions.map(\.firstOffset) == [2])
             #expect(response.abortedTransactions.map(\.lastOffset) == [5])

@@ -124,7 +124,7 @@ struct ReplicaPurgeTests {
 
     /// P24.
     @Test(arguments: [true, false])
-    func aReplicaThatMissedAPurgeCopiesTheLogAgain(isAborted: Bool) async throws {
+    func aReplicaThatMissedAPurgeRefetchesTheLog(isAborted: Bool) async throws {
         try await ReplicaCluster.run(configure: quick) { cluster in
             let id = try createTopic(in: cluster, replicas: [1, 2, 3])
             try await cluster.awaitLeader(1, of: id)
@@ -159,7 +159,7 @@ struct ReplicaPurgeTests {
     }
 
     /// P24: the record that superseded it is lost, so the old one counts again.
-    @Test func afterAnUncleanElectionAFollowerGetsBackWhatItCompactedAway() async throws {
+    @Test func aFollowerRefetchesCompactedRecordsAfterAnUncleanElection() async throws {
         try await ReplicaCluster.run(configure: quick) { cluster in
             let id = try createTopic(in: cluster, replicas: [1, 2, 3])
             try await cluster.awaitLeader(1, of: id)

@@ -31,7 +31,7 @@ struct ReplicaReassignmentTests {
     }
 
     @Test("L26: a new replica copies the log, and the old replica's log is deleted")
-    func aReplicaMovesAndComesBack() async throws {
+    func aReplicaIsReassignedAwayAndBack() async throws {
         try await ReplicaCluster.run { cluster in
             let topic = try cluster.createTopic("t", replicas: [1, 2])
             let id = TopicPartition(topic: topic, partition: 0)
@@ -75,7 +75,7 @@ struct ReplicaReassignmentTests {
 
     /// The controllers were restored from a backup; the replica may since have been re-added, and be the last one.
     @Test("A broker whose metadata may be stale does not delete the log of a former replica")
-    func aLogIsKeptFromMetadataThatMayBeOlder() async throws {
+    func aLogIsKeptIfTheMetadataMayBeStale() async throws {
         try await ReplicaCluster.run(maxReplicaLag: .seconds(1)) { cluster in
             let topic = try cluster.createTopic("t", replicas: [1, 2])
             let id = TopicPartition(topic: topic, partition: 0)
@@ -112,7 +112,7 @@ struct ReplicaReassignmentTests {
     ///
     /// With an empty log this broker could lead, and the others would truncate theirs.
     @Test("A missing log that restored metadata relies on is reported as lost")
-    func aMissingLogIsLostForMetadataThatMayBeOlder() async throws {
+    func aMissingLogCountsAsLostIfTheMetadataMayBeStale() async throws {
         try await ReplicaCluster.run { cluster in
             let topic = try cluster.createTopic("t", replicas: [1, 2])
             let id = TopicPartition(topic: topic, partition: 0)

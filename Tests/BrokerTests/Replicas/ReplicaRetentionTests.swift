@@ -199,7 +199,7 @@ struct ReplicaRetentionTests {
     }
 
     @Test("A replica that was down adopts the log start offset, and fetches nothing below it")
-    func away() async throws {
+    func restartedReplicaAdoptsTheLogStartOffset() async throws {
         try await ReplicaCluster.run(maxReplicaLag: .seconds(3)) { cluster in
             _ = try cluster.createTopic("t")
             _ = try await cluster.produce(["0", "1"], to: "t", at: 1)

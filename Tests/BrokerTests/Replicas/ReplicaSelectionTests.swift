@@ -30,7 +30,7 @@ import Testing
         }
     }
 
-    @Test func readersGoToTheReplicasInTheirRack() {
+    @Test func consumersAreSentToReplicasInTheirRack() {
         for policy in [ReplicaSelectorPolicy.rackAware, .adaptive] {
             #expect(shares(selection(policy), "a") == [1: 1000])
             #expect(shares(selection(policy), "elsewhere") == [1: 1000])

@@ -122,7 +122,7 @@ struct ReplicaSettingsTests {
         #expect(range(.max, 5, at: .min) == 0...0)
     }
 
-    @Test func aFollowerTakesABatchOfAnySize() async throws {
+    @Test func aFollowerAcceptsABatchOfAnySize() async throws {
         // Larger than the usual message limit.
         let size = (64 << 20) + 1_000
         #expect(size > RPCLimits().maxMessageBytes)

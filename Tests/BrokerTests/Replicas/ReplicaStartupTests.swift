@@ -93,7 +93,7 @@ import Testing
             // The disk's threads are blocked.
             let (gate, opening) = (DispatchSemaphore(value: 0), DispatchSemaphore(value: 0))
             for _ in 0..<2 {
-                manager.onPool {
+                manager.onStorageThread {
                     opening.signal()
                     gate.wait()
                 }

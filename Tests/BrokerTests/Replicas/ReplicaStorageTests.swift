@@ -47,7 +47,7 @@ struct ReplicaStorageTests {
         }
     }
 
-    @Test func aLogThatHasVanishedIsNotReplacedByAnEmptyOne() async throws {
+    @Test func aMissingLogIsNotReplacedByAnEmptyOne() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             let id = try cluster.createTopic("t", replicas: [1])
             _ = try await cluster.produce(["x"], to: "t", at: 1)

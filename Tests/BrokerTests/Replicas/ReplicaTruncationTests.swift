@@ -131,9 +131,9 @@ import Testing
             cluster.elect(3, isr: [3], of: id)
             for broker in [1, 2] as [NodeID] {
                 try await cluster.eventually("\(broker) reports it") {
-                    let notes = try cluster.manager(broker).environment.lostRecords.notes
-                    return notes.count == 1 && notes[0].contains("t-0")
-                        && notes[0].contains("from offset 1 to 2")
+                    let losses = try cluster.manager(broker).environment.lostRecords.notes
+                    return losses.count == 1 && losses[0].contains("t-0")
+                        && losses[0].contains("from offset 1 to 2")
                 }
             }
             try await cluster.eventually("all are in sync") {
@@ -146,7 +146,7 @@ import Testing
     @Test(
         "P22: neither a hung disk nor replicas that are being added use up the reads of others"
     )
-    func readsForFollowersAreCountedApart() async throws {
+    func followerReadsAreCountedSeparately() async throws {
         let path = NSTemporaryDirectory() + "disks-\(UniqueID.random())"
         defer { try? FileManager.default.removeItem(atPath: path) }
         let disks = try (0..<2).map { number in

@@ -38,7 +38,7 @@ import Testing
     }
 
     @Test("L28: replication keeps the configured rate within 10 %", arguments: [1, 2, 20])
-    func theRateIsHeld(copiers: Int) {
+    func theRateIsEnforced(copiers: Int) {
         for rate in [500_000, 5_000_000, 50_000_000] {
             // Batches may be larger or smaller than the reservation.
             for size in [nil, 20_000, 900_000] where rate > 500_000 || size != 900_000 {

@@ -135,7 +135,7 @@ import Testing
             disk.fail { call in
                 guard call.path == path else { return nil }
                 if call.operation == "truncate" { isBad.end() }
-                return call.operation == "read" && isBad.lasts ? EIO : nil
+                return call.operation == "read" && isBad.isActive ? EIO : nil
             }
             if isAtTheStart {
                 try await cluster.start(1)
@@ -146,7 +146,7 @@ import Testing
             try await cluster.eventually("it is in sync") {
                 try cluster.partition(id).isr.contains(1)
             }
-            #expect(try !isBad.lasts && cluster.partition(id).leader == 2)
+            #expect(try !isBad.isActive && cluster.partition(id).leader == 2)
             #expect(try cluster.segments("t", at: 1)[segment]?.count == size)
             #expect(!disk.calls.contains("create damaged"))
         }
@@ -218,7 +218,7 @@ import Testing
 private final class BadSector: Sendable {
     private let isBad = Mutex(true)
 
-    var lasts: Bool { isBad.withLock { $0 } }
+    var isActive: Bool { isBad.withLock { $0 } }
 
     func end() { isBad.withLock { $0 = false } }
 }

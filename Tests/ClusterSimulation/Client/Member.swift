@@ -21,27 +21,27 @@ struct Member {
         configuration.sessionTimeout = .seconds(sessionTimeout)
         configuration.rebalanceTimeout = .seconds(3 * sessionTimeout)
         configuration.onRebalance = { _, change in
-            let (word, partitions) =
+            let (label, partitions) =
                 switch change {
                 case .assigned(let partitions): ("assigned", partitions)
                 case .revoked(let partitions): ("revoked", partitions)
                 case .lost(let partitions): ("lost", partitions)
                 }
-            say(([word] + partitions.map { "\($0.partition)" }).joined(separator: " "))
+            emit(([label] + partitions.map { "\($0.partition)" }).joined(separator: " "))
         }
         while true {
-            say("joining")
+            emit("joining")
             let consumer = try Consumer(
                 client: client, group: group, topics: [topic], configuration: configuration)
             do {
                 while true {
                     let records = try await consumer.poll(maxRecords: 50, timeout: .seconds(1))
                     guard !records.isEmpty else { continue }
-                    say(records)
+                    emit(records)
                     await commit(records, consumer)
                 }
             } catch {
-                say("stopped \(error)")
+                emit("stopped \(error)")
             }
             await consumer.close()
             try await Task.sleep(for: .milliseconds(100))
@@ -53,12 +53,12 @@ struct Member {
         for record in records { ends[record.partition] = record.commitOffset }
         let offsets = ends.values.sorted { $0.partition < $1.partition }
         let text = offsets.map { "\($0.partition):\($0.offset)" }.joined(separator: " ")
-        say("commit \(text)")
+        emit("commit \(text)")
         do {
             try await consumer.commit(offsets)
-            say("committed \(text)")
+            emit("committed \(text)")
         } catch {
-            say("uncommitted \(error.code)")
+            emit("uncommitted \(error.code)")
         }
     }
 }

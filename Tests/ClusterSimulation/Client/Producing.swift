@@ -35,16 +35,16 @@ struct Producing {
             let record = ProducerRecord(
                 topic: topic, partition: partition, key: ByteBuffer(string: value),
                 value: ByteBuffer(string: "\(value) \(weight)"))
-            say("send \(partition) \(value)")
+            emit("send \(partition) \(value)")
             while true {
                 do {
                     let isTaken = try producer.enqueue(record) { result in
                         switch result {
                         case .success(let written):
                             // The director checks that the record is durable at this instant.
-                            say("!sent \(written.partition) \(written.offset) \(value)")
+                            emit("!sent \(written.partition) \(written.offset) \(value)")
                         case .failure(let error):
-                            say(
+                            emit(
                                 "\(error.isOutcomeUnknown ? "unknown" : "failed") \(partition)"
                                     + " \(value) \(error.code)")
                         }
@@ -64,6 +64,6 @@ struct Producing {
             }
         }
         await producer.close()
-        say("done")
+        emit("done")
     }
 }

@@ -22,7 +22,7 @@ struct Reading {
         configuration.stopsAtEnd = stopsAtEnd
         configuration.rack = rack
         while true {
-            say("begin")
+            emit("begin")
             let consumer = try Consumer(
                 client: client,
                 partitions: (0..<partitions).map {
@@ -31,16 +31,16 @@ struct Reading {
             do {
                 for try await records in consumer {
                     if let gap = records.gap {
-                        say("gap \(records.partition) \(gap.start) \(gap.end)")
+                        emit("gap \(records.partition) \(gap.start) \(gap.end)")
                     }
-                    say(try records.all())
+                    emit(try records.all())
                 }
                 if stopsAtEnd {
-                    say("done")
+                    emit("done")
                     return
                 }
             } catch {
-                say("stopped \(error)")
+                emit("stopped \(error)")
                 if stopsAtEnd { try await Task.sleep(for: .seconds(1)) }
             }
             try await Task.sleep(for: .milliseconds(100))

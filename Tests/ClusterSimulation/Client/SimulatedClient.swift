@@ -19,7 +19,7 @@ enum SimulatedClient {
             case .work: try await Working(arguments).run()
             }
         } catch {
-            say("error \(error)")
+            emit("error \(error)")
             exit(1)
         }
         exit(0)
@@ -71,15 +71,15 @@ struct Arguments {
 /// Prints a line with a single write.
 ///
 /// The director checks a line that starts with `!` before any other thread runs.
-func say(_ line: String) {
+func emit(_ line: String) {
     let bytes = Array((line + "\n").utf8)
     _ = write(STDOUT_FILENO, bytes, bytes.count)
 }
 
-func say(_ records: [ConsumedRecord]) {
+func emit(_ records: [ConsumedRecord]) {
     guard !records.isEmpty else { return }
     let lines = records.map {
         "read \($0.partition) \($0.offset) \($0.key.map { String(buffer: $0) } ?? "-")"
     }
-    say(lines.joined(separator: "\n"))
+    emit(lines.joined(separator: "\n"))
 }

@@ -3,7 +3,7 @@ import NIOCore
 
 /// Copies each record's key to the topic `effects` exactly once, or reads that topic at the end of a run.
 struct Transforming {
-    private struct ChangeOfMind: Error {}
+    private struct DeliberateAbort: Error {}
 
     let name: String
     let topic: String
@@ -24,7 +24,7 @@ struct Transforming {
             do {
                 try await transform(consumer)
             } catch {
-                say("interrupted \(error)")
+                emit("interrupted \(error)")
             }
             await consumer.close()
             try await Task.sleep(for: .milliseconds(100))
@@ -44,15 +44,15 @@ struct Transforming {
                                 ProducerRecord(topic: "effects", key: record.key, value: nil))
                         }
                         try await transaction.commit([records.commitOffset], of: consumer)
-                        if Int.random(in: 0..<10) == 0 { throw ChangeOfMind() }
+                        if Int.random(in: 0..<10) == 0 { throw DeliberateAbort() }
                     }
                     guard let prepared, Int.random(in: 0..<50) > 0 else {
                         throw CancellationError()
                     }
                     try await producer.commit(prepared)
                 }
-            } catch is ChangeOfMind {
-                say("aborted")
+            } catch is DeliberateAbort {
+                emit("aborted")
             }
         }
     }
@@ -67,7 +67,7 @@ struct Transforming {
             client: client, partitions: partitions, configuration: configuration)
         {
             for record in try records.all() {
-                say("effect \(record.key.map { String(buffer: $0) } ?? "-")")
+                emit("effect \(record.key.map { String(buffer: $0) } ?? "-")")
             }
         }
     }

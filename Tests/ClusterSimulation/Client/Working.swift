@@ -13,20 +13,20 @@ struct Working {
     func run() async throws {
         while true {
             do {
-                let verdicts = try await worker.acquire(maxRecords: 20).map {
+                let acknowledgements = try await worker.acquire(maxRecords: 20).map {
                     ($0, Int.random(in: 0..<10) == 0 ? AcknowledgeType.release() : .accept)
                 }
-                guard !verdicts.isEmpty else { continue }
-                func tell(_ word: String, but refused: [Int: MillraceError] = [:]) {
-                    for (index, (job, verdict)) in verdicts.enumerated()
-                    where verdict == .accept && refused[index] == nil {
-                        say("\(word) \(job.record.key.map { String(buffer: $0) } ?? "-")")
+                guard !acknowledgements.isEmpty else { continue }
+                func report(_ label: String, but refused: [Int: MillraceError] = [:]) {
+                    for (index, (job, acknowledgeType)) in acknowledgements.enumerated()
+                    where acknowledgeType == .accept && refused[index] == nil {
+                        emit("\(label) \(job.record.key.map { String(buffer: $0) } ?? "-")")
                     }
                 }
-                tell("worked")
-                tell("accepted", but: try await worker.acknowledge(verdicts))
+                report("worked")
+                report("accepted", but: try await worker.acknowledge(acknowledgements))
             } catch {
-                say("interrupted \(error)")
+                emit("interrupted \(error)")
                 try await Task.sleep(for: .milliseconds(100))
             }
         }

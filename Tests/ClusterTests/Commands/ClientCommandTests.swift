@@ -29,7 +29,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func aRecordMayBeAsLargeAsItsTopicAllows() async throws {
+        @Test func recordSizeIsLimitedOnlyByTheTopicConfig() async throws {
             try await Cluster.with { cluster in
                 try await cluster.millrace(
                     "topic", "create", "large", "--config", "max.message.bytes=8000000")
@@ -47,13 +47,13 @@ extension ClusterTests {
                 let refused = try cluster.begin("produce", "small")
                 try refused.write(record)
                 try refused.closeInput()
-                let refusal = try await refused.wait()
-                #expect(refusal.exitCode == 1)
-                #expect(refusal.errors.contains("max.message.bytes"), "\(refusal.errors)")
+                let rejection = try await refused.wait()
+                #expect(rejection.exitCode == 1)
+                #expect(rejection.errors.contains("max.message.bytes"), "\(rejection.errors)")
             }
         }
 
-        @Test func theFolderOfTheMetadataLogIsDumpedWhole() async throws {
+        @Test func theMetadataLogFolderIsDumpedCompletely() async throws {
             try await Cluster.with { cluster in
                 try await cluster.millrace("topic", "create", "shown")
                 let controller = try #require(try cluster.nodes().first { $0.role == "controller" })

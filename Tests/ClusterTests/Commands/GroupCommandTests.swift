@@ -50,11 +50,11 @@ extension ClusterTests {
             _ values: [String], to topic: String, partition: Int = 0, _ cluster: Cluster
         ) async throws {
             let records = values.map { #"{"value": {"text": "\#($0)"}}"# }
-            let answer = try await cluster.curl(
+            let response = try await cluster.curl(
                 "Broker/Produce",
                 #"{"topic": "\#(topic)", "partition": \#(partition), "records": [\#(records.joined(separator: ","))]}"#
             )
-            #expect(answer.status == 200, "\(answer)")
+            #expect(response.status == 200, "\(response)")
         }
 
         @Test func aGroupResumesFromCommittedAndResetOffsets() async throws {
@@ -121,9 +121,9 @@ extension ClusterTests {
                 try await produce(["a", "b"], to: "t", cluster)
                 let member = try cluster.begin("consume", "t", "--group", "g", "--from-beginning")
                 try await eventually("all is read") { member.output == "a\nb\n" }
-                let refusal = try await cluster.failure(
+                let rejection = try await cluster.failure(
                     "group", "reset-offsets", "g", "--to-earliest")
-                #expect(refusal.contains("has active members") && refusal.contains("127.0.0.1"))
+                #expect(rejection.contains("has active members") && rejection.contains("127.0.0.1"))
                 let deletion = try await cluster.failure("group", "delete", "g")
                 #expect(deletion.contains("member"), "\(deletion)")
                 member.send(SIGINT)
@@ -138,7 +138,7 @@ extension ClusterTests {
             try await Cluster.with { cluster in
                 for topic in ["log-a", "log-b", "other"] {
                     try await cluster.millrace("topic", "create", topic)
-                    let answer = try await cluster.curl(
+                    let response = try await cluster.curl(
                         "Broker/Produce",
                         """
                         {"topic": "\(topic)", "records": [
@@ -147,7 +147,7 @@ extension ClusterTests {
                             {"name": "h", "value": {"text": "x"}}, {"name": "i", "value": {"text": "y"}}]},
                           {"value": {"text": "plain"}}]}
                         """)
-                    #expect(answer.status == 200, "\(answer)")
+                    #expect(response.status == 200, "\(response)")
                 }
                 let format = #"%t-%p@%o %k(%K)=%s(%S) %h%%\x21\n"#
                 #expect(
@@ -173,7 +173,7 @@ extension ClusterTests {
         }
 
         @Test(.enabled(if: RunningProcess.python != nil))
-        func aProgramInPythonAndOneOfCurlShareATopic() async throws {
+        func pythonAndCurlConsumersShareATopic() async throws {
             let examples = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
                 .appendingPathComponent("../../Protocols/examples").standardizedFileURL
             try await Cluster.with(brokers: 2) { cluster in

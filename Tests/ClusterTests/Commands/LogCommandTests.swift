@@ -58,9 +58,9 @@ extension ClusterTests {
                 let rest = try await cluster.millrace(
                     "consume", "t", "--from-beginning", "--exit-at-end")
                 #expect(rest.split(separator: "\n").first == "line 40")
-                let refusal = try await cluster.failure(
+                let rejection = try await cluster.failure(
                     "topic", "delete-records", "t", "--partition", "0", "--before-offset", "101")
-                #expect(refusal.contains("OFFSET_OUT_OF_RANGE"), "\(refusal)")
+                #expect(rejection.contains("OFFSET_OUT_OF_RANGE"), "\(rejection)")
 
                 try await cluster.millrace(
                     "topic", "delete-records", "t", "--partition", "0", "--before-offset", "-1")
@@ -92,9 +92,9 @@ extension ClusterTests {
             #expect(dumped.output.contains("value: \"last\""), "\(dumped.output)")
 
             let original = try Data(contentsOf: URL(fileURLWithPath: segment))
-            var damaged = original
-            damaged[damaged.count - 2] ^= 1
-            try damaged.write(to: URL(fileURLWithPath: segment))
+            var corrupted = original
+            corrupted[corrupted.count - 2] ^= 1
+            try corrupted.write(to: URL(fileURLWithPath: segment))
             for arguments in [["verify", directory], ["dump", segment, "--verify"]] {
                 let result = try await RunningProcess.run(
                     Cluster.binary, ["log"] + arguments, in: cluster.directory)

@@ -69,10 +69,10 @@ extension ClusterTests {
                 folder.appendingPathComponent(snapshot).path, in: cluster.directory)
             #expect(level == "7")
 
-            var damaged = try Data(contentsOf: copy)
-            let position = try #require(damaged.lastIndex { $0 != 0 }) - 2
-            damaged[position] ^= 0xff
-            try damaged.write(to: copy)
+            var corrupted = try Data(contentsOf: copy)
+            let position = try #require(corrupted.lastIndex { $0 != 0 }) - 2
+            corrupted[position] ^= 0xff
+            try corrupted.write(to: copy)
             let result = try await RunningProcess.run(
                 Cluster.binary, ["metadata", "dump", copy.path, "--output", "json"],
                 in: cluster.directory)

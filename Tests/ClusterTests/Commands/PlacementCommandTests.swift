@@ -26,10 +26,10 @@ extension ClusterTests {
             let settings = ["auto.balance.enable=false", "auto.leader.rebalance.enable=false"]
             try await Cluster.with(brokers: 3, settings: settings) { cluster in
                 try await cordonAndRebalance(cluster)
-                try await followAPlan(cluster)
+                try await executeAPlan(cluster)
                 try await cluster.kill(3)
-                try await findWhatIsLacking(cluster)
-                try await beginAMoveAndCancelIt(cluster)
+                try await listUnhealthyPartitions(cluster)
+                try await startAndCancelAReassignment(cluster)
                 try cluster.restart(3)
                 try await cluster.awaitRestarted(3)
                 try await electPreferredLeaders(cluster)
@@ -52,7 +52,7 @@ extension ClusterTests {
         }
 
         /// Leaves partitions with three replicas, two and one, all of which prefer broker 3.
-        private func followAPlan(_ cluster: Cluster) async throws {
+        private func executeAPlan(_ cluster: Cluster) async throws {
             let plan = """
                 {"version": 1, "partitions": [
                     {"topic": "t", "partition": 0, "replicas": [3, 1, 2]},
@@ -91,7 +91,7 @@ extension ClusterTests {
             try await awaitPinned("0,1,2")
         }
 
-        private func findWhatIsLacking(_ cluster: Cluster) async throws {
+        private func listUnhealthyPartitions(_ cluster: Cluster) async throws {
             let expected: [(flag: String, partitions: [Int])] = [
                 ("--under-replicated", [0, 1, 2]), ("--under-min-isr", [1, 2]), ("--offline", [2]),
             ]
@@ -109,7 +109,7 @@ extension ClusterTests {
         }
 
         /// The partition has no leader to copy from, so its reassignment cannot complete before it is cancelled.
-        private func beginAMoveAndCancelIt(_ cluster: Cluster) async throws {
+        private func startAndCancelAReassignment(_ cluster: Cluster) async throws {
             try await cluster.millrace("partition", "reassign", "t:2", "--to", "1", "--no-wait")
             try await eventually(within: .seconds(60), "the move is under way") {
                 try await listed("partition", "reassign", "--status", cluster) == [2]

@@ -64,7 +64,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func aQuorumOfOneGrowsToThreeAndSurvivesItsFirst() async throws {
+        @Test func aQuorumGrowsFromOneToThreeAndSurvivesLosingTheFirstVoter() async throws {
             // These controllers outlive the cluster, whose brokers need a quorum to shut down cleanly.
             var others: [Cluster.OwnController] = []
             try await Cluster.with(controllers: 1) { cluster in
@@ -101,9 +101,9 @@ extension ClusterTests {
                         && quorum.observers.map(\.id).contains(1003)
                 }
                 // Until then the other two are needed, and the active controller names the fix.
-                let refusal = try await cluster.failure(
+                let rejection = try await cluster.failure(
                     "quorum", "remove-voter", "1002", "--dry-run")
-                #expect(refusal.contains("without a leader"), "\(refusal)")
+                #expect(rejection.contains("without a leader"), "\(rejection)")
                 let trial = try await cluster.millrace(
                     "quorum", "remove-voter", "1002", "--dry-run", "--force")
                 #expect(trial.contains("would no longer be a voter"))
@@ -121,13 +121,13 @@ extension ClusterTests {
             }
         }
 
-        @Test func leadershipGoesToTheVoterThatIsNamed() async throws {
+        @Test func leadershipIsTransferredToTheGivenVoter() async throws {
             try await Cluster.with(controllers: 3) { cluster in
                 let before = try await cluster.quorum()
                 let target = try #require(
                     before.voters.map(\.id).first { $0 != before.leaderId })
-                let answer = try await cluster.millrace("quorum", "transfer", "--to", "\(target)")
-                #expect(answer.contains("Controller \(target) is now the leader"))
+                let response = try await cluster.millrace("quorum", "transfer", "--to", "\(target)")
+                #expect(response.contains("Controller \(target) is now the leader"))
                 let after = try await cluster.quorum()
                 #expect(after.leaderId == target && after.leaderEpoch > before.leaderEpoch)
                 #expect(

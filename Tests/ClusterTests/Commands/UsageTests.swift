@@ -156,9 +156,9 @@ extension ClusterTests {
             #expect(full.exitCode == 1)
             #expect(full.errors.contains("can't write the output"), "\(full.errors)")
             // A closed pipe is not a failure.
-            let cut = try await RunningProcess.run(
+            let truncated = try await RunningProcess.run(
                 "/bin/sh", ["-c", "'\(Cluster.binary)' \(command) | true"], in: directory)
-            #expect(cut.exitCode == 0 && cut.errors.isEmpty, "\(cut.errors)")
+            #expect(truncated.exitCode == 0 && truncated.errors.isEmpty, "\(truncated.errors)")
         }
 
         @Test func severalControllersAreFormattedFromOneList() async throws {
@@ -169,9 +169,9 @@ extension ClusterTests {
                 try await Cluster.run("storage", "random-id", in: directory)
             )
             #expect(own.count == 22 && own != other)
-            let strangers = try await format(
+            let unlistedNode = try await format(
                 "a", in: directory, "--initial-controllers", "2@127.0.0.1:9094:\(other)")
-            #expect(strangers.exitCode == 2 && strangers.errors.contains("node 1"))
+            #expect(unlistedNode.exitCode == 2 && unlistedNode.errors.contains("node 1"))
             let list = "1@127.0.0.1:9093:\(own),2@127.0.0.1:9094:\(other)"
             let elsewhere = try await format(
                 "a", in: directory, "--initial-controllers", list, "--directory-id", other)

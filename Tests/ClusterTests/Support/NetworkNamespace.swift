@@ -58,7 +58,7 @@ final class NetworkNamespace {
     }
 
     /// Drops the packets that the user's processes send to the port; the other direction still works.
-    func cut(_ user: Int, from port: Int) async throws {
+    func isolate(_ user: Int, from port: Int) async throws {
         try await changeRules("add", user, port)
     }
 

@@ -33,15 +33,15 @@ func exchange(_ bytes: [UInt8], port: Int) throws -> (answer: [UInt8], closed: B
     setsockopt(
         descriptor, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
     _ = send(descriptor, bytes, bytes.count, Int32(MSG_NOSIGNAL))
-    var answer: [UInt8] = []
+    var response: [UInt8] = []
     var chunk = [UInt8](repeating: 0, count: 4_096)
     while true {
         let count = recv(descriptor, &chunk, chunk.count, 0)
         if count > 0 {
-            answer += chunk[..<count]
+            response += chunk[..<count]
         } else {
             // A reset also counts as closed; a timeout does not.
-            return (answer, count == 0 || (errno != EAGAIN && errno != EWOULDBLOCK))
+            return (response, count == 0 || (errno != EAGAIN && errno != EWOULDBLOCK))
         }
     }
 }

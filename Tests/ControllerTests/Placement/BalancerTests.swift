@@ -185,7 +185,7 @@ import Testing
         [DiskSpace(total: total << 30, free: free << 30)]
     }
 
-    @Test func nothingGoesToADiskThatWouldBeNearlyFull() {
+    @Test func noReplicaMovesToANearlyFullDisk() {
         var all = brokers(2)
         all[0].disks = disk(1_000, free: 500)
         all[1].disks = disk(100, free: 25)
@@ -231,15 +231,15 @@ import Testing
         var random = SeededGenerator(seed: UInt64(seed))
         var cluster = RandomCluster(&random)
         let before = cluster.partitions
-        var waves = 0
-        while waves < 60 {
+        var roundCount = 0
+        while roundCount < 60 {
             let plan = cluster.plan()
             if plan.moves.isEmpty { break }
             cluster.check(plan)
             cluster.apply(plan.moves)
-            waves += 1
+            roundCount += 1
         }
-        #expect(waves < 60, "seed \(seed)")
+        #expect(roundCount < 60, "seed \(seed)")
         #expect(cluster.plan().moves.isEmpty)
         // No replica is copied twice.
         let copies = cluster.copies

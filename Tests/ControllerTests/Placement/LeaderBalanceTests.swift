@@ -105,7 +105,8 @@ import Testing
         #expect(result.elections.map(\.reason) == [.unclean])
         // The later epoch wins although that log is shorter.
         #expect(result.reply.first?.leader == 2)
-        #expect(refusal { _ = try cluster.state.electLeaders(.init(kind: .unclean)) } != nil)
+        #expect(
+            thrownErrorCode { _ = try cluster.state.electLeaders(.init(kind: .unclean)) } != nil)
     }
 
     @Test mutating func everyElectionRecordsItsReason() throws {
@@ -120,7 +121,7 @@ import Testing
         }
         #expect(reasons(cluster.state.electPreferred(limit: 9)) == [.preferred])
         var state = cluster.state
-        let dead = state.brokerGone(1, epoch: cluster.epoch(1))
+        let dead = state.fenceDeadBroker(1, epoch: cluster.epoch(1))
         #expect(reasons(try #require(dead)) == [.brokerFenced])
         let stopping = try state.heartbeat(
             HeartbeatRequest(

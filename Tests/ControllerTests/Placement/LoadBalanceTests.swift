@@ -95,7 +95,7 @@ import Testing
         #expect(try wait(.seconds(1)) != nil)
     }
 
-    @Test mutating func nothingMovesWhileABrokerIsDownThatHasReplicas() throws {
+    @Test mutating func balancingPausesWhileABrokerWithReplicasIsDown() throws {
         cluster.kill(3)
         #expect(try wait(.seconds(30), alive: [1, 2, 4]) == nil)
         #expect(balancerStatus == "Balancing is paused while broker 3 is down.")
@@ -186,10 +186,10 @@ import Testing
 
     @Test mutating func canceledMoveDoesNotRestartAtOnce() throws {
         let moves = try begin(try wait(.seconds(21)))
-        let wishes = moves.map {
+        let requestedMoves = moves.map {
             ReassignmentRequest(topic: "t", partition: $0.partition, replicas: [])
         }
-        cluster.commit(try cluster.state.reassign(wishes))
+        cluster.commit(try cluster.state.reassign(requestedMoves))
         #expect(cluster.image.reassigned.isEmpty)
         #expect(try wait(.seconds(30)) == nil)
         #expect(balancerStatus.contains("moves were canceled"))
@@ -361,11 +361,11 @@ import Testing
     }
 
     @Test mutating func invalidReportsAreHarmless() throws {
-        let refusals = [
-            refusal { _ = try reportLoad(1, epoch: 9_999) },
-            refusal { _ = try reportLoad(77, epoch: 1) },
+        let rejections = [
+            thrownErrorCode { _ = try reportLoad(1, epoch: 9_999) },
+            thrownErrorCode { _ = try reportLoad(77, epoch: 1) },
         ]
-        #expect(refusals == [.staleBrokerEpoch, .staleBrokerEpoch])
+        #expect(rejections == [.staleBrokerEpoch, .staleBrokerEpoch])
         let most = PartitionLoad(size: .max, bytesIn: .max, bytesOut: .max, requests: .max)
         let least = PartitionLoad(size: .min, bytesIn: .min, bytesOut: -1, requests: -1)
         let report = LoadReport(

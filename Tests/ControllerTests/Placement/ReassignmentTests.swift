@@ -26,7 +26,7 @@ import Testing
         #expect(cluster.alterError(try cluster.alter("t", isr: isr)) == nil)
     }
 
-    @Test("C13") mutating func replicasAreAddedBeforeOthersGoAndTheLeaderMovesLast() throws {
+    @Test("C13") mutating func replicasAreAddedBeforeRemovalsAndTheLeaderMovesLast() throws {
         #expect(try reassign([4, 5, 6]) == nil)
         var state = try cluster.partition("t")
         #expect(state.replicas == [1, 2, 3, 4, 5, 6] && state.addingReplicas == [4, 5, 6])
@@ -119,7 +119,7 @@ import Testing
         #expect(!state.isBeingReassigned && state.formerReplicas.isEmpty)
     }
 
-    @Test("L27") mutating func cancellingBringsTheOldReplicasBackInTheirOrder() throws {
+    @Test("L27") mutating func cancellingRestoresTheOriginalReplicaOrder() throws {
         _ = try reassign([4, 3, 2])
         try inSync(1, 2, 3, 4)
         // The original order is preserved.
@@ -139,8 +139,8 @@ import Testing
         _ = try reassign([4, 5, 6])
         try inSync(1, 2, 3, 4, 5)
         for id in [2, 3] as [NodeID] { cluster.kill(id) }
-        let refusal = try #require(try reassign([]))
-        #expect(refusal.message.contains("too few of its original replicas are in sync"))
+        let rejection = try #require(try reassign([]))
+        #expect(rejection.message.contains("too few of its original replicas are in sync"))
         #expect(try cluster.partition("t").isBeingReassigned)
         // A new target may not drop the added replicas either.
         #expect(try reassign([1, 2, 6]) != nil)
@@ -238,17 +238,17 @@ import Testing
     /// The controllers were restored from a backup that predates broker 1 regaining its replica.
     ///
     /// No leader has written since, so its log has no later epoch.
-    @Test mutating func metadataThatMayBeOlderDeleteNoLogOfAFormerReplica() throws {
+    @Test mutating func possiblyStaleMetadataDeletesNoLogOfAFormerReplica() throws {
         let id = TopicPartition(topic: try #require(cluster.image.topicIDs["t"]), partition: 0)
         _ = try reassign([2, 3, 4])
         try inSync(1, 2, 3, 4)
-        var fates = LogDispositions(broker: 1, image: cluster.image)
-        #expect(fates.disposition(of: id) { 0 } == .deleted)
-        fates.mayBeOlder = true
-        #expect(fates.disposition(of: id) { 0 } == .unknown)
+        var dispositions = LogDispositions(broker: 1, image: cluster.image)
+        #expect(dispositions.disposition(of: id) { 0 } == .deleted)
+        dispositions.mayBeOlder = true
+        #expect(dispositions.disposition(of: id) { 0 } == .unknown)
         cluster.commit(try cluster.state.deleteTopic(named: "t"))
-        fates.image = cluster.image
-        #expect(fates.disposition(of: id) { 0 } == .deleted)
+        dispositions.image = cluster.image
+        #expect(dispositions.disposition(of: id) { 0 } == .deleted)
     }
 
     @Test mutating func drainedBrokerCanBeUnregistered() throws {

@@ -30,7 +30,7 @@ import Testing
         #expect(cluster.image.topic(named: "t") == after)
     }
 
-    @Test func aTopicNeverShrinksAndTheErrorSaysSo() throws {
+    @Test func reducingThePartitionCountIsRejected() throws {
         var cluster = try TestCluster(brokers: 3)
         try cluster.create("t", partitions: 4)
         let error = #expect(throws: Failure.self) { try grow(&cluster, to: 3) }
@@ -41,20 +41,21 @@ import Testing
     @Test func invalidRequestsAreRejected() throws {
         var cluster = try TestCluster(brokers: 3)
         try cluster.create("t", assignments: [[1, 2]])
-        #expect(refusal { _ = try grow(&cluster, to: 10_001) } == .invalidPartitions)
+        #expect(thrownErrorCode { _ = try grow(&cluster, to: 10_001) } == .invalidPartitions)
         #expect(
-            refusal { _ = try grow(&cluster, to: 3, assignments: [[1, 2]]) } == .invalidPartitions)
+            thrownErrorCode { _ = try grow(&cluster, to: 3, assignments: [[1, 2]]) }
+                == .invalidPartitions)
         for wrong in [[1], [1, 1], [1, 9]] as [[NodeID]] {
             #expect(
-                refusal { _ = try grow(&cluster, to: 2, assignments: [wrong]) }
+                thrownErrorCode { _ = try grow(&cluster, to: 2, assignments: [wrong]) }
                     == .invalidReplicaAssignment)
         }
         #expect(
-            refusal {
+            thrownErrorCode {
                 _ = try cluster.state.createPartitions(TopicGrowth(name: "u", partitions: 2))
             } == .unknownTopicOrPartition)
         #expect(
-            refusal {
+            thrownErrorCode {
                 _ = try cluster.state.createPartitions(
                     TopicGrowth(name: InternalTopics.consumerOffsets, partitions: 99))
             } == .invalidTopicException)
@@ -80,7 +81,7 @@ import Testing
         }
     }
 
-    @Test func partitionsThatCameWithANewBrokerGoThere() throws {
+    @Test func newPartitionsArePlacedOnANewBroker() throws {
         var cluster = try TestCluster(brokers: 3)
         try cluster.create("t", partitions: 6, replicas: 1)
         try cluster.start(4)

@@ -28,11 +28,11 @@
             let stream = groups.join("B")
             try groups.confirm("A", 1, owned: [0])
             groups.step(.streamEnded(stream, isGone: true))
-            #expect(try groups.news("A")?.partitions == [0, 1])
+            #expect(try groups.assignmentUpdate("A")?.partitions == [0, 1])
             groups.join("C")
             try groups.confirm("A", 1, owned: [0])
             // C may start only after A has received the revocation.
-            #expect(try groups.news("C")?.partitions == (brokenRule == nil ? [] : [1]))
+            #expect(try groups.assignmentUpdate("C")?.partitions == (brokenRule == nil ? [] : [1]))
         }
     }
 #endif

@@ -37,7 +37,7 @@ struct GroupChecker {
     func done(_ key: Key) -> Int64 { progress[key]?.done ?? 0 }
 
     /// Records that the member received this epoch.
-    mutating func told(_ epoch: Int32, _ member: MemberKey) {
+    mutating func receivedEpoch(_ epoch: Int32, _ member: MemberKey) {
         if let known = epochs[member], epoch < known {
             fail("G3: \(member.member) was in epoch \(known), and now in \(epoch)")
         }
@@ -85,7 +85,7 @@ struct GroupChecker {
     private static func progress(_ committed: Int64?) -> Int64? { committed == 0 ? nil : committed }
 
     /// Records the definite outcome of an attempt.
-    mutating func answered(_ number: Int, _ key: Key, isAccepted: Bool) {
+    mutating func responded(_ number: Int, _ key: Key, isAccepted: Bool) {
         if isAccepted { commitsAccepted += 1 }
         // A member may have started since and already observed the outcome.
         guard

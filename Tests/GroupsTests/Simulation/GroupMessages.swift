@@ -25,7 +25,7 @@ enum GroupWork {
 /// What a broker sends to a client.
 enum GroupReply {
     case event(MemberEvent)
-    case answer(call: Int, Result<GroupWorkDone, Failure>)
+    case response(call: Int, Result<GroupWorkDone, Failure>)
     case pong(sentAt: MonotonicTime)
     /// The broker has closed the connection, or its process is dead.
     case end

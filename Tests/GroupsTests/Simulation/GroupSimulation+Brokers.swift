@@ -38,7 +38,7 @@ extension GroupSimulation {
         offsetsLog.elect(survivors: random(0...(offsetsLog.end - offsetsLog.highWatermark)))
         lastCommit = now
         leader = next
-        note("broker \(next) leads in epoch \(offsetsLog.epoch)")
+        logEvent("broker \(next) leads in epoch \(offsetsLog.epoch)")
         brokers[next].role = .loading(epoch: offsetsLog.epoch)
         schedule(
             .load(broker: next, epoch: offsetsLog.epoch), after: .milliseconds(loadingTime))
@@ -64,7 +64,7 @@ extension GroupSimulation {
         let output = groups.finishLoading(now: time, wallClock: wallClock)
         let coordination = Coordination(epoch: epoch, groups: groups, end: offsetsLog.end)
         brokers[broker].role = .coordinating(coordination)
-        note("broker \(broker) coordinates")
+        logEvent("broker \(broker) coordinates")
         carryOut(output, of: coordination, at: broker)
     }
 
@@ -76,14 +76,14 @@ extension GroupSimulation {
         case .following, .loading: return
         }
         guard old.epoch == epoch else { return }
-        note("broker \(broker) resigns")
+        logEvent("broker \(broker) resigns")
         brokers[broker].role = .following
         for (_, link) in old.streams.sorted(by: { $0.value < $1.value }) {
             links[link].stream = nil
             reply(.event(.ended(Self.notCoordinator)), on: link)
         }
         for (_, caller) in old.callers.sorted(by: { $0.key.number < $1.key.number }) {
-            reply(.answer(call: caller.call, .failure(Self.notCoordinator)), on: caller.link)
+            reply(.response(call: caller.call, .failure(Self.notCoordinator)), on: caller.link)
         }
     }
 
@@ -100,14 +100,14 @@ extension GroupSimulation {
     func step(_ input: GroupInput, at broker: Int) {
         guard let coordination = coordination(of: broker) else { return }
         let (time, wallClock) = clocks(of: broker)
-        note("broker \(broker) receives \(input)")
+        logEvent("broker \(broker) receives \(input)")
         let output = coordination.groups.step(input, now: time, wallClock: wallClock)
         carryOut(output, of: coordination, at: broker)
     }
 
     private func carryOut(_ output: GroupOutput, of coordination: Coordination, at broker: Int) {
         coordination.groups.checkInvariants()
-        for record in output.records { note("    \(record)") }
+        for record in output.records { logEvent("    \(record)") }
         if !output.records.isEmpty {
             if coordination.epoch == offsetsLog.epoch {
                 offsetsLog.append(output.records)
@@ -156,10 +156,10 @@ extension GroupSimulation {
         {
             coordination.held.removeFirst()
             for (call, result) in next.output.responses {
-                answer(call, result.map { .groups($0) }, of: coordination)
+                respond(call, result.map { .groups($0) }, of: coordination)
             }
             if let (call, offsets) = next.offsets {
-                answer(call, .success(.offsets(offsets)), of: coordination)
+                respond(call, .success(.offsets(offsets)), of: coordination)
             }
             for (stream, event) in next.output.events {
                 guard let link = coordination.streams[stream] else { continue }
@@ -172,20 +172,20 @@ extension GroupSimulation {
         }
     }
 
-    private func answer(
+    private func respond(
         _ call: PendingRequestID, _ result: Result<GroupWorkDone, Failure>,
         of coordination: Coordination
     ) {
         if let outsider = outsiderCalls.removeValue(forKey: call) {
-            answered(outsider, result)
+            handleResponse(outsider, result)
         } else if let caller = coordination.callers.removeValue(forKey: call) {
-            reply(.answer(call: caller.call, result), on: caller.link)
+            reply(.response(call: caller.call, result), on: caller.link)
         }
     }
 
     // MARK: Requests
 
-    private func refusal(by broker: Int) -> Failure {
+    private func rejection(by broker: Int) -> Failure {
         if case .loading = brokers[broker].role { return Self.isLoading }
         return Self.notCoordinator
     }
@@ -193,14 +193,14 @@ extension GroupSimulation {
     func join(_ request: MemberHeartbeat, releasesAtOnce: Bool, on link: Int) {
         let broker = links[link].broker
         guard let coordination = coordination(of: broker) else {
-            return reply(.event(.ended(refusal(by: broker))), on: link)
+            return reply(.event(.ended(rejection(by: broker))), on: link)
         }
         callCount += 1
         let stream = MemberStream(callCount)
         coordination.streams[stream] = link
         links[link].stream = stream
-        links[link].patience = request.sessionTimeout ?? settings.sessionTimeout
-        schedule(.lookForSilence(link: link), after: links[link].patience)
+        links[link].idleTimeout = request.sessionTimeout ?? settings.sessionTimeout
+        schedule(.checkIdleTimeout(link: link), after: links[link].idleTimeout)
         step(.join(request, stream, revokesImmediately: releasesAtOnce), at: broker)
     }
 
@@ -217,7 +217,7 @@ extension GroupSimulation {
     func perform(_ work: GroupWork, _ number: Int, on link: Int) {
         let broker = links[link].broker
         guard let coordination = coordination(of: broker) else {
-            return reply(.answer(call: number, .failure(refusal(by: broker))), on: link)
+            return reply(.response(call: number, .failure(rejection(by: broker))), on: link)
         }
         callCount += 1
         let call = PendingRequestID(callCount)

@@ -11,7 +11,7 @@ extension GroupSimulation {
                 checker.fail("G1: \(client.member) and \(other.member) have \(partition)")
             }
             if let instance = client.instance, other.instance == instance, other.isRunning,
-                !other.isInDoubt, other.epoch > 0, other.isLeaseValid
+                !other.mayBeRemoved, other.epoch > 0, other.isLeaseValid
             {
                 checker.fail("G7: \(client.member) and \(other.member) are \(instance)")
             }
@@ -46,12 +46,12 @@ extension GroupSimulation {
     // MARK: Convergence
 
     /// Checks whether all groups are stable and have consumed everything.
-    func judge() {
-        trouble = findTrouble() ?? ""
-        isConverged = trouble.isEmpty
+    func checkConvergence() {
+        convergenceProblem = findConvergenceProblem() ?? ""
+        isConverged = convergenceProblem.isEmpty
     }
 
-    private func findTrouble() -> String? {
+    private func findConvergenceProblem() -> String? {
         guard case .coordinating(let coordination) = brokers[leader].role else {
             return "there is no coordinator"
         }
@@ -67,8 +67,9 @@ extension GroupSimulation {
                 guard !readers.isEmpty else { continue }
                 for number in 0..<topic.partitionCount {
                     let partition = TopicPartition(topic: topic.id, partition: Int32(number))
-                    if let trouble = findTrouble(partition, group, readers, coordination) {
-                        return trouble
+                    if let problem = findConvergenceProblem(partition, group, readers, coordination)
+                    {
+                        return problem
                     }
                 }
             }
@@ -78,14 +79,14 @@ extension GroupSimulation {
 
     private func isSettled(_ client: SimulatedClient, among members: [SimulatedClient]) -> Bool {
         guard client.isRunning, client.leavesBy == nil else { return false }
-        guard client.epoch == 0 else { return !client.isInDoubt }
+        guard client.epoch == 0 else { return !client.mayBeRemoved }
         // Of two processes with one instance id, one has to wait.
         return members.contains {
             $0 !== client && $0.instance == client.instance && $0.instance != nil && $0.epoch > 0
         }
     }
 
-    private func findTrouble(
+    private func findConvergenceProblem(
         _ partition: TopicPartition, _ group: String, _ readers: [SimulatedClient],
         _ coordination: Coordination
     ) -> String? {

@@ -10,11 +10,11 @@ extension GroupSimulation {
         guard let client = clients.randomElement(using: &generator) else { return }
         let broker = chance(0.7) ? leader : random(0...brokers.count - 1)
         switch random(0...15) {
-        case 0, 1: if let link = client.link { breakOff(link) }
+        case 0, 1: if let link = client.link { abortConnection(link) }
         case 2...4: block(Route(client: client.number, broker: broker))
         case 5, 6:
             client.pausedUntil = now + .milliseconds(random(50...9_000))
-            note("client \(client.number) is paused until \(client.pausedUntil)")
+            logEvent("client \(client.number) is paused until \(client.pausedUntil)")
         case 7, 8: kill(client, losingPower: chance(0.3))
         case 9, 10:
             if client.isRunning, client.leavesBy == nil {
@@ -25,21 +25,21 @@ extension GroupSimulation {
         case 14: pause(broker)
         default:
             brokers[broker].wallClockLead = Int64(random(-3_600_000...3_600_000))
-            note("broker \(broker) has a clock jump")
+            logEvent("broker \(broker) has a clock jump")
         }
     }
 
     private func block(_ route: Route) {
         let end = now + .milliseconds(random(50...8_000))
         let direction = random(0...2)
-        note("client \(route.client) and broker \(route.broker) are partitioned until \(end)")
+        logEvent("client \(route.client) and broker \(route.broker) are partitioned until \(end)")
         if direction != 1 { blockedToBroker[route] = end }
         if direction != 2 { blockedToClient[route] = end }
     }
 
     private func kill(_ client: SimulatedClient, losingPower: Bool) {
         guard client.isRunning else { return }
-        note("client \(client.number) dies")
+        logEvent("client \(client.number) dies")
         client.isRunning = false
         if !losingPower, let link = client.link { close(link) }
         schedule(.startClient(client.number), after: .milliseconds(random(10...6_000)))
@@ -53,7 +53,7 @@ extension GroupSimulation {
 
     private func crash(_ broker: Int) {
         guard brokers[broker].isUp else { return }
-        note("broker \(broker) dies")
+        logEvent("broker \(broker) dies")
         brokers[broker].isUp = false
         brokers[broker].run += 1
         brokers[broker].role = .following
@@ -72,7 +72,7 @@ extension GroupSimulation {
     private func pause(_ broker: Int) {
         let time = Duration.milliseconds(random(50...5_000))
         brokers[broker].pausedUntil = now + time
-        note("broker \(broker) is paused until \(brokers[broker].pausedUntil)")
+        logEvent("broker \(broker) is paused until \(brokers[broker].pausedUntil)")
         if broker == leader, time > Self.brokerSession {
             schedule(.elect, after: Self.brokerSession)
         }
@@ -80,7 +80,7 @@ extension GroupSimulation {
 
     /// Heals all faults and restarts every process.
     func heal() {
-        note("all faults end")
+        logEvent("all faults end")
         isFaulty = false
         blockedToBroker = [:]
         blockedToClient = [:]
@@ -95,6 +95,6 @@ extension GroupSimulation {
                 .metadata(broker: broker, version: topics.count - 1), after: .milliseconds(5))
         }
         schedule(.elect, after: .milliseconds(100))
-        schedule(.judge, after: .milliseconds(500))
+        schedule(.checkConvergence, after: .milliseconds(500))
     }
 }

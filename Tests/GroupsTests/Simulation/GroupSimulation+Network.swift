@@ -18,10 +18,10 @@ extension GroupSimulation {
         var lastArrivalAtBroker = MonotonicTime.zero
         var lastArrivalAtClient = MonotonicTime.zero
         /// The broker's last contact with the client.
-        var lastHeard = MonotonicTime.zero
+        var lastContact = MonotonicTime.zero
         /// The member whose stream is open here, and the idle timeout of the connection.
         var stream: MemberStream?
-        var patience = Duration.zero
+        var idleTimeout = Duration.zero
 
         var route: Route { Route(client: client, broker: broker) }
     }
@@ -32,7 +32,7 @@ extension GroupSimulation {
         links.append(
             Link(
                 client: client.number, clientRun: client.run, broker: broker,
-                brokerRun: brokers[broker].run, lastHeard: now))
+                brokerRun: brokers[broker].run, lastContact: now))
         return links.count - 1
     }
 
@@ -74,7 +74,7 @@ extension GroupSimulation {
     }
 
     /// The network resets the connection, and both sides notice.
-    func breakOff(_ link: Int) {
+    func abortConnection(_ link: Int) {
         guard links[link].isOpenAtClient else { return }
         links[link].isOpenAtClient = false
         let client = clients[links[link].client]
@@ -92,7 +92,7 @@ extension GroupSimulation {
             return
         }
         guard links[link].isOpenAtBroker else { return }
-        links[link].lastHeard = now
+        links[link].lastContact = now
         switch request {
         case .ping(let sentAt): reply(.pong(sentAt: sentAt), on: link)
         case .end:
@@ -119,9 +119,9 @@ extension GroupSimulation {
     /// The broker closes the connection of a member that does not even acknowledge PINGs.
     func checkIdleTimeout(_ link: Int) {
         guard links[link].isOpenAtBroker, links[link].stream != nil else { return }
-        let end = links[link].lastHeard + links[link].patience
-        guard now >= end else { return schedule(.lookForSilence(link: link), at: end) }
-        note("broker \(links[link].broker) times out client \(links[link].client)")
+        let end = links[link].lastContact + links[link].idleTimeout
+        guard now >= end else { return schedule(.checkIdleTimeout(link: link), at: end) }
+        logEvent("broker \(links[link].broker) times out client \(links[link].client)")
         links[link].isOpenAtBroker = false
         endStream(of: link, isGone: false)
         reply(.end, on: link)

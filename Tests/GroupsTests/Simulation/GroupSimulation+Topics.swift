@@ -9,13 +9,13 @@ extension GroupSimulation {
         case deletion(group: String, attempts: [(key: GroupChecker.Key, number: Int)])
     }
 
-    func makeTopic(_ name: String) {
+    func createTopic(_ name: String) {
         var next = topics[topics.count - 1]
         let id = next.topic(named: name)?.id ?? .random(using: &generator)
         let count = (next.topic(named: name)?.partitionCount ?? 0) + random(1...4)
         next.set(name, partitionCount: count, id: id)
         topics.append(next)
-        note("\(name) has \(count) partitions")
+        logEvent("\(name) has \(count) partitions")
     }
 
     func changeTopics() {
@@ -24,9 +24,9 @@ extension GroupSimulation {
         if topics[topics.count - 1].topic(named: name) != nil, chance(0.6) {
             topics.append(topics[topics.count - 1])
             topics[topics.count - 1].delete(name)
-            note("\(name) is deleted")
+            logEvent("\(name) is deleted")
         } else {
-            makeTopic(name)
+            createTopic(name)
         }
         for broker in brokers.indices {
             schedule(
@@ -58,7 +58,7 @@ extension GroupSimulation {
 
     // MARK: Operators
 
-    func callFromOutside() {
+    func sendOperatorRequest() {
         guard isFaulty else { return }
         schedule(.outsider, after: .milliseconds(random(100...2_500)))
         let group = "group-\(random(0...plan.groupCount - 1))"
@@ -87,14 +87,14 @@ extension GroupSimulation {
         }
     }
 
-    func answered(_ call: OperatorRequest, _ result: Result<GroupWorkDone, Failure>) {
+    func handleResponse(_ call: OperatorRequest, _ result: Result<GroupWorkDone, Failure>) {
         switch call {
         case .reset(let key, let attempt, let sentAt):
             var isAccepted = false
-            if case .success(.groups(.committed(let refusals))) = result {
-                isAccepted = refusals == [nil]
+            if case .success(.groups(.committed(let rejections))) = result {
+                isAccepted = rejections == [nil]
             }
-            checker.answered(attempt, key, isAccepted: isAccepted)
+            checker.responded(attempt, key, isAccepted: isAccepted)
             guard isAccepted else { return }
             checkOutsider(key.group, sentAt: sentAt)
         case .deletion(let group, let attempts):
@@ -102,7 +102,7 @@ extension GroupSimulation {
             if case .success = result { isAccepted = true }
             if isAccepted { checker.deleted(group) }
             for (key, attempt) in attempts {
-                checker.answered(attempt, key, isAccepted: isAccepted)
+                checker.responded(attempt, key, isAccepted: isAccepted)
             }
         }
     }

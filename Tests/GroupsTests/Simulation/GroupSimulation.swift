@@ -12,7 +12,7 @@ final class GroupSimulation {
         case arriveAtBroker(link: Int, GroupRequest)
         case arriveAtClient(link: Int, GroupReply)
         /// A client's idle timeout may have expired.
-        case lookForSilence(link: Int)
+        case checkIdleTimeout(link: Int)
         case act(client: Int, run: Int)
         case startClient(Int)
         case startBroker(Int)
@@ -26,7 +26,7 @@ final class GroupSimulation {
         case changeTopics
         case outsider
         case fault
-        case judge
+        case checkConvergence
     }
 
     let plan: Plan
@@ -37,7 +37,7 @@ final class GroupSimulation {
     private var queue = EventQueue<Event>()
     var isFaulty = true
     var isConverged = false
-    var trouble = ""
+    var convergenceProblem = ""
     var log: ((String) -> Void)?
 
     var brokers: [SimulatedBroker]
@@ -76,7 +76,7 @@ final class GroupSimulation {
             // The monotonic clocks of different machines are unrelated.
             brokers[broker].clockLead = .seconds(Int.random(in: 0...1_000, using: &self.generator))
         }
-        for number in 0..<plan.topicCount { makeTopic("topic-\(number)") }
+        for number in 0..<plan.topicCount { createTopic("topic-\(number)") }
         for broker in brokers.indices { brokers[broker].metadataVersion = topics.count - 1 }
         for number in 0..<plan.clientCount {
             clients.append(SimulatedClient(number: number, in: self))
@@ -97,7 +97,7 @@ final class GroupSimulation {
         guard checker.violations.isEmpty else { return checker.violations }
         heal()
         run(until: now + plan.timeToSettle)
-        if checker.violations.isEmpty, !isConverged { checker.fail("G8: \(trouble)") }
+        if checker.violations.isEmpty, !isConverged { checker.fail("G8: \(convergenceProblem)") }
         return checker.violations
     }
 
@@ -122,7 +122,7 @@ final class GroupSimulation {
         switch event {
         case .arriveAtBroker(let link, let request): arriveAtBroker(link, request)
         case .arriveAtClient(let link, let reply): arriveAtClient(link, reply)
-        case .lookForSilence(let link): checkIdleTimeout(link)
+        case .checkIdleTimeout(let link): checkIdleTimeout(link)
         case .act(let client, let run):
             guard clients[client].run == run, clients[client].isRunning else { return }
             clients[client].act()
@@ -137,21 +137,21 @@ final class GroupSimulation {
         case .metadata(let broker, let version): learnTopics(broker, version)
         case .produce: produce()
         case .changeTopics: changeTopics()
-        case .outsider: callFromOutside()
+        case .outsider: sendOperatorRequest()
         case .fault:
             guard isFaulty else { return }
             injectFault()
             schedule(.fault, after: plan.meanTimeBetweenFaults / 10 * random(1...19))
-        case .judge:
-            judge()
-            schedule(.judge, after: .milliseconds(250))
+        case .checkConvergence:
+            checkConvergence()
+            schedule(.checkConvergence, after: .milliseconds(250))
         }
     }
 
     /// Until when the event's target process is paused.
     private func pauseEnd(for event: Event) -> MonotonicTime? {
         switch event {
-        case .arriveAtBroker(let link, _), .lookForSilence(let link):
+        case .arriveAtBroker(let link, _), .checkIdleTimeout(let link):
             brokers[links[link].broker].pausedUntil
         case .load(let broker, _), .resign(let broker, _), .tick(let broker, _),
             .metadata(let broker, _):
@@ -174,7 +174,7 @@ final class GroupSimulation {
 
     func random(_ range: ClosedRange<Int>) -> Int { Int.random(in: range, using: &generator) }
 
-    func note(_ text: @autoclosure () -> String) {
+    func logEvent(_ text: @autoclosure () -> String) {
         if let log { log("\(now) \(text())") }
     }
 }

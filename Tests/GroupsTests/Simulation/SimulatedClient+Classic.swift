@@ -21,13 +21,13 @@ extension SimulatedClient {
             join(on: link)
         case .joining(_, let sentAt), .syncing(_, let sentAt, _):
             // Other members may use their whole rebalance timeout.
-            let patience = max(simulation.plan.rebalanceTimeout, sessionTimeout) + .seconds(2)
-            if now > sentAt + patience { abandonLink() }
+            let joinTimeout = max(simulation.plan.rebalanceTimeout, sessionTimeout) + .seconds(2)
+            if now > sentAt + joinTimeout { abandonLink() }
         case .reading(let isOver):
             if isOver, holdings.isEmpty, commit == nil, leavesBy == nil {
                 join(on: link)
             } else if !isOver,
-                joinedNames != subscribedNames || sharedVersion ?? topicsVersion != topicsVersion
+                joinedNames != subscribedNames || assignedVersion ?? topicsVersion != topicsVersion
             {
                 // The subscribed topics changed, or the leader sees different partitions.
                 endRound(contact: now)
@@ -53,7 +53,7 @@ extension SimulatedClient {
         guard topicsVersion < simulation.topics.count - 1, simulation.chance(0.2) else { return }
         topicsVersion = simulation.topics.count - 1
         guard case .reading(let isOver) = round else { return }
-        let named = Set(told, knownTopics)
+        let named = Set(lastAssignment, knownTopics)
         for partition in holdings.keys.sorted() where !named.contains(partition) {
             holdings[partition] = nil
         }
@@ -70,7 +70,7 @@ extension SimulatedClient {
 
     private func join(on link: Int) {
         epoch = 0
-        surrenderEnd = .distantFuture
+        revocationDeadline = .distantFuture
         report = nil
         let call = nextCall()
         round = .joining(call: call, sentAt: now)
@@ -99,10 +99,10 @@ extension SimulatedClient {
 
     func receive(_ call: Int, _ result: Result<GroupWorkDone, Failure>) {
         switch round {
-        case .joining(let asked, _) where asked == call: joined(result)
-        case .syncing(let asked, let sentAt, let generation) where asked == call:
+        case .joining(let pendingCall, _) where pendingCall == call: joined(result)
+        case .syncing(let pendingCall, let sentAt, let generation) where pendingCall == call:
             synced(result, sentAt, generation)
-        case .reading where report?.call == call: heard(result)
+        case .reading where report?.call == call: handleHeartbeatResponse(result)
         case .outside, .joining, .syncing, .reading: break
         }
     }
@@ -115,14 +115,16 @@ extension SimulatedClient {
         case .success(.groups(.classicJoined(let joined))):
             guard let link else { return }
             member = joined.member
-            simulation.checker.told(
+            simulation.checker.receivedEpoch(
                 joined.generation, GroupChecker.MemberKey(group: group, member: member))
-            sharedVersion = nil
+            assignedVersion = nil
             var request = ClassicSync(id: classicID(joined.generation))
             if joined.leader == member {
                 // A leader that skips the assignment does not know which topics it was computed for.
-                sharedVersion = joined.skipsAssignment ? -1 : topicsVersion
-                if !joined.skipsAssignment { request.assignments = shareOut(to: joined.members) }
+                assignedVersion = joined.skipsAssignment ? -1 : topicsVersion
+                if !joined.skipsAssignment {
+                    request.assignments = computeAssignment(to: joined.members)
+                }
             }
             let call = nextCall()
             round = .syncing(call: call, sentAt: now, generation: joined.generation)
@@ -131,7 +133,7 @@ extension SimulatedClient {
         }
     }
 
-    private func shareOut(to members: [ClassicJoinResponse.Member]) -> [String: [UInt8]] {
+    private func computeAssignment(to members: [ClassicJoinResponse.Member]) -> [String: [UInt8]] {
         var shares: [String: [ConsumerProtocol.Partitions]] = [:]
         for (name, topic) in knownTopics.topics.sorted(by: { $0.key < $1.key }) {
             let readers = members.filter { member in
@@ -161,8 +163,8 @@ extension SimulatedClient {
             epoch = generation
             lastContact = sentAt
             do {
-                told = try ConsumerProtocol.assignment(synced.assignment)
-                take(Set(told, knownTopics).sorted(), contact: now)
+                lastAssignment = try ConsumerProtocol.assignment(synced.assignment)
+                take(Set(lastAssignment, knownTopics).sorted(), contact: now)
             } catch {
                 simulation.checker.fail("an assignment can't be read: \(error)")
             }
@@ -170,7 +172,7 @@ extension SimulatedClient {
         }
     }
 
-    private func heard(_ result: Result<GroupWorkDone, Failure>) {
+    private func handleHeartbeatResponse(_ result: Result<GroupWorkDone, Failure>) {
         guard let report else { return }
         self.report = nil
         switch result {

@@ -3,14 +3,14 @@ import Groups
 
 /// A client's requests to its coordinator, and its handling of the responses.
 extension SimulatedClient {
-    func speak(on link: Int) {
+    func sendDueRequests(on link: Int) {
         switch kind {
         case .stream: keepStream(on: link)
         case .classic: keepGeneration(on: link)
         case .heartbeats:
             if report == nil, now >= max(retryAt, lastReport + .milliseconds(300)), leavesBy == nil
             {
-                sendReport(on: link, isComplete: owesReport || epoch == 0)
+                sendReport(on: link, isComplete: needsReport || epoch == 0)
             }
         }
         guard self.link == link else { return }
@@ -18,7 +18,7 @@ extension SimulatedClient {
         let oldest = [report?.sentAt, commit?.sentAt].compactMap(\.self).min() ?? now
         guard now < oldest + .milliseconds(1_500) else { return abandonLink() }
         guard epoch > 0 else { return }
-        if commit == nil, !isInDoubt { sendCommit(on: link) }
+        if commit == nil, !mayBeRemoved { sendCommit(on: link) }
         if fetch == nil, !hasStream, holdings.values.contains(where: { $0.position == nil }) {
             let call = nextCall()
             fetch = (call, now)
@@ -36,13 +36,13 @@ extension SimulatedClient {
         switch stream {
         case .closed:
             guard now >= retryAt, leavesBy == nil else { return }
-            stream = .asked(at: now)
+            stream = .requested(at: now)
             simulation.send(
                 .join(heartbeat(isComplete: true), releasesAtOnce: releasesAtOnce), on: link)
-        case .asked: break
+        case .requested: break
         case .open:
             let isGivingUp = holdings.values.contains { $0.dropAt != nil }
-            if owesReport, !isGivingUp, report == nil { sendReport(on: link, isComplete: true) }
+            if needsReport, !isGivingUp, report == nil { sendReport(on: link, isComplete: true) }
         }
     }
 
@@ -66,7 +66,7 @@ extension SimulatedClient {
     }
 
     /// The member's leave request.
-    func farewell() -> GroupWork {
+    func leaveRequest() -> GroupWork {
         guard !hasStream else { return .leave(group: group, member: member) }
         var heartbeat = heartbeat(isComplete: false)
         // A static member may only be restarting.
@@ -110,7 +110,7 @@ extension SimulatedClient {
             report = nil
             refused(failure)
         case .event(.assign): break
-        case .answer(let call, let result):
+        case .response(let call, let result):
             if call == commit?.call { committed(result) }
             if isClassic {
                 receive(call, result)
@@ -123,18 +123,18 @@ extension SimulatedClient {
     }
 
     private func receive(_ assignment: MemberAssignment) {
-        if case .asked(let time) = stream {
+        if case .requested(let time) = stream {
             leaseEnd = max(leaseEnd, time + sessionTimeout)
             stream = .open
         }
         guard stream == .open, isLeaseValid else { return startOver() }
         enter(assignment.epoch)
-        if isInDoubt {
-            isInDoubt = false
+        if mayBeRemoved {
+            mayBeRemoved = false
             // Partitions missing from the assignment may have been reassigned immediately.
             let left = Set(assignment.partitions.map(\.partition))
             holdings = holdings.filter { left.contains($0.key) }
-            owesReport = true
+            needsReport = true
         }
         take(assignment.partitions.map(\.partition), contact: lastContact)
         for (partition, committed) in assignment.partitions
@@ -144,9 +144,10 @@ extension SimulatedClient {
     }
 
     private func enter(_ newEpoch: Int32) {
-        simulation.note("\(member) is in epoch \(newEpoch)")
+        simulation.logEvent("\(member) is in epoch \(newEpoch)")
         epoch = newEpoch
-        simulation.checker.told(newEpoch, GroupChecker.MemberKey(group: group, member: member))
+        simulation.checker.receivedEpoch(
+            newEpoch, GroupChecker.MemberKey(group: group, member: member))
     }
 
     private func reported(_ result: Result<GroupWorkDone, Failure>) {
@@ -154,19 +155,19 @@ extension SimulatedClient {
         self.report = nil
         switch result {
         case .failure(let failure): return refused(failure)
-        case .success(.groups(.heartbeat(let answer))):
+        case .success(.groups(.heartbeat(let response))):
             guard !hasStream else { break }
             leaseEnd = max(leaseEnd, report.sentAt + sessionTimeout)
             guard isLeaseValid else { return startOver() }
-            enter(answer.epoch)
-            if let assignment = answer.assignment { take(assignment, contact: report.sentAt) }
+            enter(response.epoch)
+            if let assignment = response.assignment { take(assignment, contact: report.sentAt) }
         case .success: simulation.checker.fail("a heartbeat got an unexpected response")
         }
         // Changes since then must be sent again.
-        owesReport =
+        needsReport =
             report.epoch != epoch || report.owned != holdings.keys.sorted()
             || holdings.values.contains { $0.dropAt != nil }
-        if !owesReport { surrenderEnd = .distantFuture }
+        if !needsReport { revocationDeadline = .distantFuture }
     }
 
     private func committed(_ result: Result<GroupWorkDone, Failure>) {
@@ -177,16 +178,16 @@ extension SimulatedClient {
             // A resigning coordinator does not know the outcome of its last records.
             if failure.code != .notCoordinator {
                 for entry in commit.entries {
-                    simulation.checker.answered(
+                    simulation.checker.responded(
                         entry.attempt, key(entry.partition), isAccepted: false)
                 }
             }
             refused(failure)
-        case .success(.groups(.committed(let refusals))):
-            for (entry, refusal) in zip(commit.entries, refusals) {
-                simulation.checker.answered(
-                    entry.attempt, key(entry.partition), isAccepted: refusal == nil)
-                guard refusal == nil else { continue }
+        case .success(.groups(.committed(let rejections))):
+            for (entry, rejection) in zip(commit.entries, rejections) {
+                simulation.checker.responded(
+                    entry.attempt, key(entry.partition), isAccepted: rejection == nil)
+                guard rejection == nil else { continue }
                 simulation.checkCommit(of: self, entry.partition, sentAt: commit.sentAt)
                 holdings[entry.partition]?.committed = entry.offset
             }
@@ -208,7 +209,7 @@ extension SimulatedClient {
     }
 
     func refused(_ failure: Failure) {
-        simulation.note("\(member): \(failure)")
+        simulation.logEvent("\(member): \(failure)")
         retryAt = now + .milliseconds(simulation.random(20...200))
         switch failure.code {
         case .unknownMemberID, .fencedMemberEpoch, .fencedInstanceID, .illegalGeneration:

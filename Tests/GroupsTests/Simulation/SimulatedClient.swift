@@ -63,9 +63,9 @@ final class SimulatedClient {
     var holdings: [TopicPartition: Holding] = [:]
     var leaseEnd = MonotonicTime.zero
     /// When the coordinator may fence the member for not confirming a revocation.
-    var surrenderEnd = MonotonicTime.distantFuture
+    var revocationDeadline = MonotonicTime.distantFuture
     /// The stream ended without a status, so the member may have been removed; no records are started meanwhile.
-    var isInDoubt = false
+    var mayBeRemoved = false
 
     var link: Int?
     var retryAt = MonotonicTime.zero
@@ -74,10 +74,10 @@ final class SimulatedClient {
     /// The latest version of the topic metadata that a classic member has seen.
     var topicsVersion = 0
     /// The version for which this member, as the leader, computed the assignment.
-    var sharedVersion: Int?
+    var assignedVersion: Int?
     /// The topics that it joined with, and the assignment that it received.
     var joinedNames: [String] = []
-    var told: [ConsumerProtocol.Partitions] = []
+    var lastAssignment: [ConsumerProtocol.Partitions] = []
     var lastPing = MonotonicTime.zero
     var connectedAt = MonotonicTime.zero
     /// The send time of the latest request that got a response.
@@ -88,12 +88,12 @@ final class SimulatedClient {
     var lastCommit = MonotonicTime.zero
     var fetch: (call: Int, sentAt: MonotonicTime)?
     /// Whether the member must report its partitions.
-    var owesReport = false
+    var needsReport = false
     private var callCount = 0
 
     enum Stream: Equatable {
         case closed
-        case asked(at: MonotonicTime)
+        case requested(at: MonotonicTime)
         case open
     }
 
@@ -113,8 +113,10 @@ final class SimulatedClient {
         instance = simulation.chance(0.3) ? "instance-\(shared)" : nil
         pattern = simulation.chance(0.3) ? "topic-[0-9]" : ""
         let names = (0..<simulation.plan.topicCount).map { "topic-\($0)" }
-        let isPicky = simulation.chance(0.3)
-        topicNames = pattern.isEmpty ? names.filter { _ in !isPicky || simulation.chance(0.7) } : []
+        let subscribesToSubset = simulation.chance(0.3)
+        topicNames =
+            pattern.isEmpty
+            ? names.filter { _ in !subscribesToSubset || simulation.chance(0.7) } : []
     }
 
     var now: MonotonicTime { simulation.now }
@@ -135,13 +137,13 @@ final class SimulatedClient {
 
     /// Whether the client may start processing records of the partition now.
     func reads(_ partition: TopicPartition) -> Bool {
-        guard isRunning, !isInDoubt, isLeaseValid, let holding = holdings[partition] else {
+        guard isRunning, !mayBeRemoved, isLeaseValid, let holding = holdings[partition] else {
             return false
         }
         return holding.dropAt.map { now < $0 } ?? true
     }
 
-    var isLeaseValid: Bool { now < min(leaseEnd, surrenderEnd) }
+    var isLeaseValid: Bool { now < min(leaseEnd, revocationDeadline) }
 
     func nextCall() -> Int {
         callCount += 1
@@ -158,7 +160,7 @@ final class SimulatedClient {
         member = isClassic ? "" : "member-\(number)-\(run)"
         forgetGroup()
         forgetLink()
-        simulation.note("client \(number) starts as \(member), \(kind) \(instance ?? "")")
+        simulation.logEvent("client \(number) starts as \(member), \(kind) \(instance ?? "")")
     }
 
     /// The client's periodic work.
@@ -168,16 +170,16 @@ final class SimulatedClient {
             link = simulation.connect(self)
             connectedAt = now
         }
-        if let link { speak(on: link) }
+        if let link { sendDueRequests(on: link) }
         work()
-        giveUpPartitions()
+        revokePartitions()
         if leavesBy != nil { leave() }
     }
 
     /// The coordinator may have given the member's partitions to others.
     func checkLease() {
         if epoch > 0, !isLeaseValid {
-            simulation.note("\(member) has lost its lease")
+            simulation.logEvent("\(member) has lost its lease")
             startOver()
         }
     }
@@ -192,9 +194,9 @@ final class SimulatedClient {
     private func forgetGroup() {
         epoch = 0
         holdings = [:]
-        isInDoubt = false
+        mayBeRemoved = false
         leaseEnd = .zero
-        surrenderEnd = .distantFuture
+        revocationDeadline = .distantFuture
     }
 
     private func forgetLink() {
@@ -203,15 +205,15 @@ final class SimulatedClient {
         report = nil
         commit = nil
         fetch = nil
-        owesReport = true
+        needsReport = true
         if case .reading = round { return }
         round = .outside
     }
 
     /// The connection ended without a status.
     func lostLink() {
-        simulation.note("client \(number) has lost its connection")
-        if stream != .closed, epoch > 0 { isInDoubt = true }
+        simulation.logEvent("client \(number) has lost its connection")
+        if stream != .closed, epoch > 0 { mayBeRemoved = true }
         forgetLink()
         retryAt = now + .milliseconds(simulation.random(0...200))
     }
@@ -234,9 +236,9 @@ final class SimulatedClient {
 
     private func leave() {
         guard holdings.isEmpty, commit == nil else { return }
-        if let link, epoch > 0 { simulation.send(.call(nextCall(), farewell()), on: link) }
+        if let link, epoch > 0 { simulation.send(.call(nextCall(), leaveRequest()), on: link) }
         leaveLink()
-        simulation.note("\(member) has left")
+        simulation.logEvent("\(member) has left")
         isRunning = false
         simulation.schedule(
             .startClient(number), after: .milliseconds(simulation.random(10...4_000)))
@@ -284,7 +286,7 @@ final class SimulatedClient {
     }
 
     /// Releases revoked partitions once their records are processed.
-    private func giveUpPartitions() {
+    private func revokePartitions() {
         for partition in holdings.keys.sorted() {
             guard let holding = holdings[partition], let dropAt = holding.dropAt ?? leavesBy else {
                 continue
@@ -302,15 +304,15 @@ final class SimulatedClient {
     ///   the assignment may have been delayed in a socket.
     func take(_ partitions: [TopicPartition], contact: MonotonicTime) {
         let wanted = Set(partitions)
-        let patience = max(simulation.plan.rebalanceTimeout, sessionTimeout)
-        simulation.note("\(member) has \(partitions.sorted())")
+        let revokeTimeout = max(simulation.plan.rebalanceTimeout, sessionTimeout)
+        simulation.logEvent("\(member) has \(partitions.sorted())")
         for partition in holdings.keys.sorted() where !wanted.contains(partition) {
-            owesReport = true
+            needsReport = true
             if releasesAtOnce {
                 holdings[partition] = nil
             } else if holdings[partition]?.dropAt == nil {
-                holdings[partition]?.dropAt = contact + patience / 6 * 4
-                surrenderEnd = min(surrenderEnd, contact + patience / 6 * 5)
+                holdings[partition]?.dropAt = contact + revokeTimeout / 6 * 4
+                revocationDeadline = min(revocationDeadline, contact + revokeTimeout / 6 * 5)
             }
         }
         for partition in partitions.sorted() {

@@ -34,7 +34,7 @@ import Testing
     }
 
     /// Faults must not be so heavy that nothing ever happens.
-    @Test func simulationGetsSomethingDone() {
+    @Test func simulationMakesProgress() {
         var begun = 0
         var commits = 0
         for seed in 1...20 as ClosedRange<UInt64> {

@@ -4,13 +4,13 @@ import Replication
 
 /// Repair of a corrupt log, with the real decisions and a probe over the simulated network.
 extension PartitionSimulation {
-    private func probeRequest(of replica: Replica, _ damage: Corruption) -> PartitionFollower
+    private func probeRequest(of replica: Replica, _ corruption: Corruption) -> PartitionFollower
         .Position?
     {
         guard let assignment = replica.knownAssignment else { return nil }
-        let before = Int(damage.offset.rawValue) - 1
+        let before = Int(corruption.offset.rawValue) - 1
         return PartitionFollower.Position(
-            ofLogTruncatedTo: damage.offset,
+            ofLogTruncatedTo: corruption.offset,
             lastEpoch: before >= 0 ? replica.log.entries[before].epoch : .none, logStartOffset: 0,
             leaderEpoch: assignment.leaderEpoch)
     }
@@ -19,13 +19,13 @@ extension PartitionSimulation {
     ///
     /// - Returns: the probe to send to the leader, if any.
     func repair(
-        _ id: NodeID, _ damage: Corruption
+        _ id: NodeID, _ corruption: Corruption
     ) -> (leader: NodeID, position: PartitionFollower.Position)? {
         guard let replica = replicas[id], let assignment = replica.knownAssignment else {
             return nil
         }
         let decision = CorruptionRepair(
-            local: id, assignment: assignment, isKnown: damage.isKnown,
+            local: id, assignment: assignment, isKnown: corruption.isKnown,
             removesNothing: false)
         switch decision.decision {
         case .keep:
@@ -33,43 +33,43 @@ extension PartitionSimulation {
         case .truncate(let leader):
             report("\(id) would truncate its log without probing \(leader)")
         case .probe(let leader):
-            return probeRequest(of: replica, damage).map { (leader, $0) }
+            return probeRequest(of: replica, corruption).map { (leader, $0) }
         }
         return nil
     }
 
     func handleProbeResponse(
-        _ answer: PartitionFollower.Response, at id: NodeID, _ damage: Corruption
+        _ response: PartitionFollower.Response, at id: NodeID, _ corruption: Corruption
     ) {
-        guard var replica = replicas[id], let question = probeRequest(of: replica, damage),
-            answer.leaderEpoch == question.leaderEpoch, answer.fetchOffset == question.offset,
-            answer.lastFetchedEpoch == question.lastFetchedEpoch
+        guard var replica = replicas[id], let probe = probeRequest(of: replica, corruption),
+            response.leaderEpoch == probe.leaderEpoch, response.fetchOffset == probe.offset,
+            response.lastFetchedEpoch == probe.lastFetchedEpoch
         else { return }
         let log = replica.log
         let content: RepairProbeResult.Content =
-            switch answer.content {
+            switch response.content {
             case .batches(let batches): .served(hasRecords: batches != nil)
             case .diverging(let end):
                 .diverging(commonEnd: min(end.endOffset, log.epochEnd(end.epoch).endOffset))
             case .outOfRange: .outOfRange
             }
         switch RepairProbeResult(
-            content, corruptOffset: damage.offset, logStartOffset: 0,
-            highWatermark: replica.highWatermark, leadersHighWatermark: answer.highWatermark,
-            leadersLogStart: answer.logStartOffset)
+            content, corruptOffset: corruption.offset, logStartOffset: 0,
+            highWatermark: replica.highWatermark, leadersHighWatermark: response.highWatermark,
+            leadersLogStart: response.logStartOffset)
         {
-        case .keep: replicas[id]?.following.question = nil
-        case .probeFrom(let offset): replicas[id]?.damage?.offset = offset
+        case .keep: replicas[id]?.following.fetchID = nil
+        case .probeFrom(let offset): replicas[id]?.corruption?.offset = offset
         case .truncate:
             repairs += 1
-            cut(&replica, from: damage.offset)
+            truncateLog(&replica, from: corruption.offset)
             takeRole(id, replica, in: controller.log[replica.appliedMetadata - 1])
             reportAgain(.online, of: id)
         }
     }
 
-    func cut(_ replica: inout Replica, from offset: Offset) {
-        replica.damage = nil
+    func truncateLog(_ replica: inout Replica, from offset: Offset) {
+        replica.corruption = nil
         replica.log.truncate(to: offset)
         replica.highWatermark = min(replica.highWatermark, offset)
         replica.checkpoint = min(replica.checkpoint, offset)

@@ -67,8 +67,8 @@ extension PartitionSimulation {
             maxLag: configuration.maxReplicaLag, tolerance: lagTolerance, now: now
         ) { follower in
             let isThere =
-                replicas[follower]?.isUp == true && cutOffUntil[follower, default: .zero] <= now
-                && cutOffUntil[id, default: .zero] <= now
+                replicas[follower]?.isUp == true && isolatedUntil[follower, default: .zero] <= now
+                && isolatedUntil[id, default: .zero] <= now
             return (
                 replicas[follower]?.log.durableEnd ?? 0, replica.reportedDurableEnds[follower] ?? 0,
                 isThere

@@ -42,7 +42,7 @@ extension PartitionSimulation {
         var replica = replica
         if replica.log.end > 0 { reassignments += 1 }
         replica.log.truncate(to: 0)
-        replica.damage = nil
+        replica.corruption = nil
         replica.role = .none
         replica.pending = []
         replica.isIncomplete = false

@@ -132,16 +132,16 @@ extension PartitionSimulation {
 
     func sendFetch(from id: NodeID) {
         guard let replica = replicas[id], replica.isUp else { return }
-        let question: (leader: NodeID, position: PartitionFollower.Position)
-        if let damage = replica.damage {
-            guard let asked = repair(id, damage) else { return }
-            question = asked
+        let fetchTarget: (leader: NodeID, position: PartitionFollower.Position)
+        if let corruption = replica.corruption {
+            guard let repairProbe = repair(id, corruption) else { return }
+            fetchTarget = repairProbe
         } else if case .follower(let follower) = replica.role {
-            question = (follower.leader, follower.position)
+            fetchTarget = (follower.leader, follower.position)
         } else {
             return
         }
-        let position = question.position
+        let position = fetchTarget.position
         let fetch = FollowerFetch(
             follower: id, brokerEpoch: replica.brokerEpoch,
             leaderEpoch: position.leaderEpoch, position: position.offset,
@@ -149,28 +149,30 @@ extension PartitionSimulation {
             durableEnd: brokenRule == .unsyncedCountsAsDurable
                 ? position.offset : position.durableEnd,
             highWatermark: position.highWatermark)
-        sendUpdate(fetch, to: question.leader)
+        sendUpdate(fetch, to: fetchTarget.leader)
     }
 
     func receive(
-        _ answer: PartitionFollower.Response, _ entries: [SimulatedLog.Entry], at id: NodeID
+        _ response: PartitionFollower.Response, _ entries: [SimulatedLog.Entry], at id: NodeID
     ) {
         guard var replica = replicas[id], replica.isUp else { return }
-        if let damage = replica.damage { return handleProbeResponse(answer, at: id, damage) }
+        if let corruption = replica.corruption {
+            return handleProbeResponse(response, at: id, corruption)
+        }
         guard case .follower(var follower) = replica.role else { return }
-        var answer = answer
-        if brokenRule == .lateAnswersCount, case .batches(let batches) = answer.content {
-            answer.leaderEpoch = follower.leaderEpoch
-            answer.fetchOffset = follower.logEndOffset
-            answer.lastFetchedEpoch = follower.lastEpoch
+        var response = response
+        if brokenRule == .lateAnswersCount, case .batches(let batches) = response.content {
+            response.leaderEpoch = follower.leaderEpoch
+            response.fetchOffset = follower.logEndOffset
+            response.lastFetchedEpoch = follower.lastEpoch
             if var batches {
                 batches.baseOffset = follower.logEndOffset
                 batches.endOffset = follower.logEndOffset + Int64(entries.count)
-                answer.content = .batches(batches)
+                response.content = .batches(batches)
             }
         }
         let log = replica.log
-        let action = follower.received(answer, epochEnd: log.epochEnd)
+        let action = follower.received(response, epochEnd: log.epochEnd)
         if let lost = follower.committedRecordsLost(by: action) {
             report("\(id) would truncate the committed records \(lost)")
         }
@@ -249,12 +251,12 @@ extension PartitionSimulation {
         replica.highWatermark = min(replica.checkpoint, replica.log.end)
         replica.knownAssignment = nil
         if chance(15), mayLoseDisk, replica.log.end > 0 {
-            let end = replica.damage?.offset ?? replica.log.end
-            replica.damage = Corruption(
+            let end = replica.corruption?.offset ?? replica.log.end
+            replica.corruption = Corruption(
                 offset: Offset(Int64.random(in: 0...max(0, end.rawValue - 1), using: &generator)))
             replica.isIncomplete = true
         } else if chance(15), mayLoseDisk {
-            replica.damage = nil
+            replica.corruption = nil
             replica.log.truncate(to: 0)
             replica.highWatermark = 0
             replica.checkpoint = 0
@@ -271,7 +273,7 @@ extension PartitionSimulation {
     /// P1: nothing is lost with the disks of fewer replicas than `min.insync.replicas`.
     private var mayLoseDisk: Bool {
         for id in controller.assignment.isr {
-            guard let replica = replicas[id], !replica.isLost, replica.damage == nil else {
+            guard let replica = replicas[id], !replica.isLost, replica.corruption == nil else {
                 continue
             }
             replicas[id]?.isIncomplete = false
@@ -292,12 +294,12 @@ extension PartitionSimulation {
         if absence == .lost, brokenRule != .lostDiskIsNotNoticed {
             try controller.report(.online, isLost: true, of: id, epoch: replica.brokerEpoch)
         }
-        if let damage = replica.damage {
+        if let corruption = replica.corruption {
             if brokenRule == .damageIsCutAtOnce {
-                cut(&replica, from: damage.offset)
+                truncateLog(&replica, from: corruption.offset)
             } else {
                 try controller.report(.corrupt, of: id, epoch: replica.brokerEpoch)
-                replica.damage?.isKnown = true
+                replica.corruption?.isKnown = true
             }
         }
         replica.isLost = false
@@ -336,7 +338,7 @@ extension PartitionSimulation {
             return
         }
         // The log is unused until it is repaired.
-        guard replica.damage == nil else {
+        guard replica.corruption == nil else {
             replicas[id] = replica
             return
         }
@@ -357,8 +359,8 @@ extension PartitionSimulation {
         // Both sides discard the fetch state of earlier epochs.
         replica.followed = [:]
         replica.reportedDurableEnds = [:]
-        replica.following.told = nil
-        replica.following.question = nil
+        replica.following.lastSent = nil
+        replica.following.fetchID = nil
         lags[id] = nil
         writes[id] = nil
         var configuration = configuration

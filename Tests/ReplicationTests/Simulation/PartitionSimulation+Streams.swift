@@ -8,7 +8,7 @@ struct SimulatedStream {
     let leader: NodeID
     /// The leader's incarnation; the stream ends with it.
     let incarnation: Int
-    var isCut = false
+    var isBroken = false
     /// When the last message arrives at either end.
     var lastArrivals = (up: MonotonicTime.zero, down: MonotonicTime.zero)
     /// The leader's last contact with the follower on this stream.
@@ -18,30 +18,30 @@ struct SimulatedStream {
 /// A follower's position update, which is also a fetch if its fetch id is new.
 struct FollowerUpdate {
     var fetch: FollowerFetch
-    var question: Int
+    var fetchID: Int
 }
 
 /// A leader's reply to a fetch; without a response, the leader does not serve the follower.
 struct LeaderReply {
-    var answer: PartitionFollower.Response?
+    var response: PartitionFollower.Response?
     var entries: [SimulatedLog.Entry] = []
-    var question: Int
+    var fetchID: Int
 }
 
 /// A follower's end of its stream.
 struct StreamEnd {
     var stream: Int?
-    var told: FollowerFetch?
+    var lastSent: FollowerFetch?
     /// The outstanding fetch id.
-    var question: Int?
-    var spokeAt = MonotonicTime.zero
+    var fetchID: Int?
+    var lastSentAt = MonotonicTime.zero
 }
 
 /// The leader's state for a follower's stream, which may have ended since.
 struct FollowerStreamState {
     var stream: Int
-    var word: FollowerUpdate
-    var isAsking: Bool
+    var update: FollowerUpdate
+    var hasPendingFetch: Bool
     /// The end of what it was sent.
     var sentEnd: Offset
 }
@@ -55,18 +55,18 @@ extension PartitionSimulation {
 
     private enum Direction { case up, down }
 
-    private func isCutOff(_ id: NodeID) -> Bool { cutOffUntil[id, default: .zero] > now }
+    private func isIsolated(_ id: NodeID) -> Bool { isolatedUntil[id, default: .zero] > now }
 
     private func post(_ event: Event, _ direction: Direction, on number: Int) {
         let stream = streams[number]
-        guard !stream.isCut else { return }
+        guard !stream.isBroken else { return }
         let isLeaderThere =
             replicas[stream.leader]?.isUp == true
             && replicas[stream.leader]?.incarnation == stream.incarnation
-        guard isLeaderThere, !isCutOff(stream.follower), !isCutOff(stream.leader),
+        guard isLeaderThere, !isIsolated(stream.follower), !isIsolated(stream.leader),
             !chance(lossPercent / 3)
         else {
-            streams[number].isCut = true
+            streams[number].isBroken = true
             schedule(.streamLost(number), in: randomDelay(2_000...80_000))
             return
         }
@@ -81,10 +81,10 @@ extension PartitionSimulation {
         queue.add(event, at: time)
     }
 
-    func cutOff(_ id: NodeID) {
+    func isolate(_ id: NodeID) {
         guard !isHealed else { return }
-        cutOffUntil[id] = now + randomDelay(50_000...1_000_000)
-        schedule(.cutOff(id), in: randomDelay(500_000...3_000_000))
+        isolatedUntil[id] = now + randomDelay(50_000...1_000_000)
+        schedule(.isolate(id), in: randomDelay(500_000...3_000_000))
     }
 
     func streamLost(_ number: Int) {
@@ -110,22 +110,23 @@ extension PartitionSimulation {
             end.stream = streams.count - 1
         }
         guard let number = end.stream else { return }
-        let isElsewhere =
-            end.told?.position != fetch.position || end.told?.leaderEpoch != fetch.leaderEpoch
-            || end.told?.lastFetchedEpoch != fetch.lastFetchedEpoch
-        let hasNews = isElsewhere || end.told?.durableEnd != fetch.durableEnd
-        if hasNews || end.question == nil {
+        let hasMoved =
+            end.lastSent?.position != fetch.position
+            || end.lastSent?.leaderEpoch != fetch.leaderEpoch
+            || end.lastSent?.lastFetchedEpoch != fetch.lastFetchedEpoch
+        let hasUpdate = hasMoved || end.lastSent?.durableEnd != fetch.durableEnd
+        if hasUpdate || end.fetchID == nil {
             fetchCount += 1
-            let question = isElsewhere ? fetchCount : end.question ?? fetchCount
-            end.question = question
-            end.told = fetch
-            end.spokeAt = now
+            let fetchID = hasMoved ? fetchCount : end.fetchID ?? fetchCount
+            end.fetchID = fetchID
+            end.lastSent = fetch
+            end.lastSentAt = now
             post(
-                .word(FollowerUpdate(fetch: fetch, question: question), stream: number), .up,
+                .update(FollowerUpdate(fetch: fetch, fetchID: fetchID), stream: number), .up,
                 on: number)
-        } else if now - end.spokeAt >= Self.beat {
-            end.spokeAt = now
-            post(.word(nil, stream: number), .up, on: number)
+        } else if now - end.lastSentAt >= Self.beat {
+            end.lastSentAt = now
+            post(.update(nil, stream: number), .up, on: number)
         }
         replicas[id]?.following = end
     }
@@ -135,21 +136,21 @@ extension PartitionSimulation {
         guard let replica = replicas[id], replica.isUp else { return }
         if brokenRule != .lateAnswersCount {
             // The follower has since opened another stream or sent another fetch.
-            guard replica.following.stream == number, replica.following.question == reply.question
+            guard replica.following.stream == number, replica.following.fetchID == reply.fetchID
             else { return }
         }
-        guard let answer = reply.answer else {
-            replicas[id]?.following.question = nil
+        guard let response = reply.response else {
+            replicas[id]?.following.fetchID = nil
             return
         }
         // A high watermark update alone leaves the fetch outstanding.
-        if answer.content != .batches(nil) { replicas[id]?.following.question = nil }
-        receive(answer, reply.entries, at: id)
+        if response.content != .batches(nil) { replicas[id]?.following.fetchID = nil }
+        receive(response, reply.entries, at: id)
     }
 
     // MARK: The leader's end
 
-    func handleUpdate(_ word: FollowerUpdate?, on number: Int) {
+    func handleUpdate(_ update: FollowerUpdate?, on number: Int) {
         let stream = streams[number]
         let (id, follower) = (stream.leader, stream.follower)
         guard let replica = replicas[id], replica.isUp, replica.incarnation == stream.incarnation,
@@ -158,86 +159,92 @@ extension PartitionSimulation {
         else { return }
         replicas[id]?.streams[follower] = number
         streams[number].lastContactAt = now
-        guard let word else { return handleHeartbeat(of: follower, at: id) }
-        var refusal: LeaderReply? = LeaderReply(question: word.question)
+        guard let update else { return handleHeartbeat(of: follower, at: id) }
+        var rejection: LeaderReply? = LeaderReply(fetchID: update.fetchID)
         withLeader(id) { [now] leader, replica in
             let known = replica.followed[follower].flatMap { $0.stream == number ? $0 : nil }
-            let asks = known.map { $0.isAsking || $0.word.question != word.question } ?? true
-            let (verdict, effects) = leader.fetched(
-                word.fetch, epochEnd: replica.log.epochEnd, now: now)
-            guard verdict == .serve else {
+            let isNewFetch =
+                known.map { $0.hasPendingFetch || $0.update.fetchID != update.fetchID } ?? true
+            let (decision, effects) = leader.fetched(
+                update.fetch, epochEnd: replica.log.epochEnd, now: now)
+            guard decision == .serve else {
                 // The response to its last fetch is still in flight.
-                guard asks else {
-                    refusal = nil
+                guard isNewFetch else {
+                    rejection = nil
                     return effects
                 }
-                refusal?.answer = answer(to: word.fetch, verdict, by: leader, replica.log)?.0
-                replica.followed[follower]?.isAsking = false
+                rejection?.response =
+                    makeResponse(to: update.fetch, decision, by: leader, replica.log)?.0
+                replica.followed[follower]?.hasPendingFetch = false
                 return effects
             }
-            refusal = nil
-            replica.reportedDurableEnds[follower] = min(word.fetch.durableEnd, word.fetch.position)
-            var place =
+            rejection = nil
+            replica.reportedDurableEnds[follower] = min(
+                update.fetch.durableEnd, update.fetch.position)
+            var streamState =
                 known
                 ?? FollowerStreamState(
-                    stream: number, word: word, isAsking: true, sentEnd: word.fetch.position)
-            let toldHighWatermark = place.word.fetch.highWatermark
-            let isSameQuestion = place.word.question == word.question
-            place.word = word
-            if isSameQuestion {
-                place.word.fetch.highWatermark = max(toldHighWatermark, word.fetch.highWatermark)
+                    stream: number, update: update, hasPendingFetch: true,
+                    sentEnd: update.fetch.position)
+            let sentHighWatermark = streamState.update.fetch.highWatermark
+            let isSameFetch = streamState.update.fetchID == update.fetchID
+            streamState.update = update
+            if isSameFetch {
+                streamState.update.fetch.highWatermark = max(
+                    sentHighWatermark, update.fetch.highWatermark)
             }
-            place.isAsking = asks
-            replica.followed[follower] = place
+            streamState.hasPendingFetch = isNewFetch
+            replica.followed[follower] = streamState
             return effects
         }
-        if let refusal { post(.reply(refusal, stream: number), .down, on: number) }
+        if let rejection { post(.reply(rejection, stream: number), .down, on: number) }
     }
 
     /// Sends updates to the followers with an outstanding fetch.
     func updateFollowers(of id: NodeID) {
         guard let replica = replicas[id], case .leader(let leader) = replica.role else { return }
-        for (follower, place) in replica.followed.sorted(by: { $0.key < $1.key })
-        where place.isAsking && !isThrottled(follower, by: leader) {
-            let fetch = place.word.fetch
-            var reply = LeaderReply(question: place.word.question)
+        for (follower, streamState) in replica.followed.sorted(by: { $0.key < $1.key })
+        where streamState.hasPendingFetch && !isThrottled(follower, by: leader) {
+            let fetch = streamState.update.fetch
+            var reply = LeaderReply(fetchID: streamState.update.fetchID)
             if leader.hasProgress(of: follower) {
                 guard leader.hasUpdate(for: fetch),
-                    let (answer, entries) = answer(to: fetch, .serve, by: leader, replica.log)
+                    let (response, entries) = makeResponse(
+                        to: fetch, .serve, by: leader, replica.log)
                 else { continue }
-                reply.answer = answer
+                reply.response = response
                 reply.entries = entries
             }
             // Otherwise its progress was reset, and it must report it again.
-            replicas[id]?.followed[follower]?.word.fetch.highWatermark = leader.highWatermark
-            if reply.answer?.content != .batches(nil) {
-                replicas[id]?.followed[follower]?.isAsking = false
+            replicas[id]?.followed[follower]?.update.fetch.highWatermark = leader.highWatermark
+            if reply.response?.content != .batches(nil) {
+                replicas[id]?.followed[follower]?.hasPendingFetch = false
                 replicas[id]?.followed[follower]?.sentEnd =
                     fetch.position + Int64(reply.entries.count)
             }
-            post(.reply(reply, stream: place.stream), .down, on: place.stream)
+            post(.reply(reply, stream: streamState.stream), .down, on: streamState.stream)
         }
     }
 
     /// When the follower was last known to be connected, with its last fetch still current.
     func lastContact(of follower: NodeID, by leader: Replica) -> MonotonicTime? {
-        guard let place = leader.followed[follower] else { return nil }
-        return brokenRule == .deadStreamsBeat ? now : streams[place.stream].lastContactAt
+        guard let streamState = leader.followed[follower] else { return nil }
+        return brokenRule == .deadStreamsBeat ? now : streams[streamState.stream].lastContactAt
     }
 
     /// A heartbeat proves only liveness, unless a rule is broken.
     private func handleHeartbeat(of follower: NodeID, at id: NodeID) {
         withLeader(id) { [now, brokenRule] leader, replica in
-            guard let place = replica.followed[follower] else { return [] }
+            guard let streamState = replica.followed[follower] else { return [] }
             let isMember = leader.assignment.isr.contains(follower)
             let end: Offset
             switch brokenRule {
-            case .beatsConfirmRecords? where isMember: end = place.sentEnd
+            case .beatsConfirmRecords? where isMember: end = streamState.sentEnd
             case .beatsAdmit? where !isMember: end = replica.log.end
             default: return []
             }
             guard end > 0 else { return [] }
-            var fetch = place.word.fetch
+            var fetch = streamState.update.fetch
             fetch.position = end
             fetch.durableEnd = end
             fetch.lastFetchedEpoch = replica.log.entries[Int(end.rawValue) - 1].epoch
@@ -246,31 +253,31 @@ extension PartitionSimulation {
     }
 
     /// Builds the leader's response; `nil` if it does not serve the follower.
-    func answer(
-        to fetch: FollowerFetch, _ verdict: FollowerFetchDecision, by leader: PartitionLeader,
+    func makeResponse(
+        to fetch: FollowerFetch, _ decision: FollowerFetchDecision, by leader: PartitionLeader,
         _ log: SimulatedLog
     ) -> (PartitionFollower.Response, [SimulatedLog.Entry])? {
-        var answer = PartitionFollower.Response(
+        var response = PartitionFollower.Response(
             leaderEpoch: leader.leaderEpoch, fetchOffset: fetch.position,
             lastFetchedEpoch: fetch.lastFetchedEpoch,
             highWatermark: leader.highWatermark, logStartOffset: 0, content: .batches(nil))
         var entries: [SimulatedLog.Entry] = []
-        switch verdict {
-        case .refused(.offsetOutOfRange): answer.content = .outOfRange
+        switch decision {
+        case .refused(.offsetOutOfRange): response.content = .outOfRange
         case .refused: return nil
-        case .diverging(let end): answer.content = .diverging(end)
+        case .diverging(let end): response.content = .diverging(end)
         case .serve:
             entries = log.entries(
                 from: fetch.position, count: Int.random(in: 1...20, using: &generator))
             if let first = entries.first, let last = entries.last {
-                answer.content = .batches(
+                response.content = .batches(
                     .init(
                         baseOffset: fetch.position,
                         endOffset: fetch.position + Int64(entries.count),
                         firstEpoch: first.epoch, lastEpoch: last.epoch))
             }
         }
-        return (answer, entries)
+        return (response, entries)
     }
 
     /// Forges caught-up fetches for all other replicas, with broker epochs that do not exist yet.

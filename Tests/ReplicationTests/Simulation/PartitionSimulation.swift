@@ -28,13 +28,13 @@ final class PartitionSimulation {
         case forgeFetches
         case forgedFetch(FollowerFetch, to: NodeID)
         /// A follower's message on its stream; `nil` for a heartbeat.
-        case word(FollowerUpdate?, stream: Int)
+        case update(FollowerUpdate?, stream: Int)
         /// A leader's message on a stream.
         case reply(LeaderReply, stream: Int)
         /// A follower notices that its stream has ended.
         case streamLost(Int)
         /// A broker is partitioned from the other brokers, but not from the controller.
-        case cutOff(NodeID)
+        case isolate(NodeID)
         case flush(NodeID, end: Offset, truncations: Int)
         case alter(ISRProposal, from: NodeID, incarnation: Int)
         case altered(attempt: UInt64, ISRProposalOutcome, NodeID, LeaderEpoch, incarnation: Int)
@@ -65,7 +65,7 @@ final class PartitionSimulation {
     struct Replica {
         var log = SimulatedLog()
         /// A corrupt log is not used; a crashed broker has not detected it yet.
-        var damage: Corruption?
+        var corruption: Corruption?
         var role = Role.none
         var isUp = true
         var incarnation = 0
@@ -106,7 +106,7 @@ final class PartitionSimulation {
     var lossPercent: Int
     var maxDelay: Duration
     var streams: [SimulatedStream] = []
-    var cutOffUntil: [NodeID: MonotonicTime] = [:]
+    var isolatedUntil: [NodeID: MonotonicTime] = [:]
     var lags: [NodeID: LagWatch] = [:]
     var writes: [NodeID: WriteWatch] = [:]
     /// How long a write may wait for a few followers alone.
@@ -213,7 +213,7 @@ final class PartitionSimulation {
         schedule(.crash(id), in: randomDelay(100_000...2_500_000))
         // Occasionally the controller fences a healthy broker.
         if chance(60) { schedule(.fence(id), in: randomDelay(50_000...3_000_000)) }
-        schedule(.cutOff(id), in: randomDelay(50_000...3_000_000))
+        schedule(.isolate(id), in: randomDelay(50_000...3_000_000))
     }
 
     func startTimers(_ id: NodeID) {
@@ -263,10 +263,10 @@ final class PartitionSimulation {
             withLeader(id) { [now] leader, replica in
                 leader.fetched(fetch, epochEnd: replica.log.epochEnd, now: now).effects
             }
-        case .word(let word, let stream): handleUpdate(word, on: stream)
+        case .update(let update, let stream): handleUpdate(update, on: stream)
         case .reply(let reply, let stream): receive(reply, on: stream)
         case .streamLost(let stream): streamLost(stream)
-        case .cutOff(let id): cutOff(id)
+        case .isolate(let id): isolate(id)
         case .flush(let id, let end, let truncations): flushed(id, end, truncations)
         case .alter(let proposal, let id, let incarnation):
             let outcome = try controller.alter(proposal, from: id)
@@ -293,7 +293,7 @@ final class PartitionSimulation {
         isHealed = true
         lossPercent = 0
         maxDelay = .milliseconds(5)
-        cutOffUntil = [:]
+        isolatedUntil = [:]
         for id in ids {
             guard let replica = replicas[id] else { continue }
             if replica.isUp {
@@ -315,7 +315,7 @@ final class PartitionSimulation {
             guard let replica = replicas[id] else { return "\(id)" }
             return
                 "\(id): up \(replica.isUp) lost \(replica.isLost) corrupt"
-                + " \(replica.damage.map { "from \($0.offset)" } ?? "no") end \(replica.log.end) durable"
+                + " \(replica.corruption.map { "from \($0.offset)" } ?? "no") end \(replica.log.end) durable"
                 + " \(replica.log.durableEnd) hw \(replica.highWatermark)"
         }
         return "\(controller.assignment), \(logs.joined(separator: "; "))"
@@ -347,7 +347,7 @@ final class PartitionSimulation {
             guard readable <= committed.count else {
                 throw violation("\(id) has HW \(readable), committed are \(committed.count)")
             }
-            if readable > 0, replica.isUp, replica.damage == nil,
+            if readable > 0, replica.isUp, replica.corruption == nil,
                 replica.log.entries.count < readable
                     || replica.log.entries[readable - 1] != committed[readable - 1]
             {
@@ -357,7 +357,7 @@ final class PartitionSimulation {
         // P1, P3: the disks of the ISR and ELR hold all committed records, running or not. A lost or corrupt one
         // cannot, but does not lead.
         for id in controller.assignment.isr + controller.assignment.eligibleLeaderReplicas {
-            guard let replica = replicas[id], !replica.isLost, replica.damage == nil else {
+            guard let replica = replicas[id], !replica.isLost, replica.corruption == nil else {
                 continue
             }
             let log = replica.log
@@ -375,7 +375,7 @@ final class PartitionSimulation {
             elections += 1
             // A broker that died with a lost disk or a corrupt log leads nothing before it registers again.
             if let leader = controller.assignment.leader, let replica = replicas[leader],
-                replica.isUp || !(replica.isLost || replica.damage != nil),
+                replica.isUp || !(replica.isLost || replica.corruption != nil),
                 !replica.log.holds(committed)
             {
                 throw violation("elected leader \(leader) lacks committed records")

@@ -77,7 +77,7 @@ struct SimulatedController {
     }
 
     mutating func fence(_ broker: NodeID) {
-        if let result = state.brokerGone(broker, epoch: epoch(broker)) { commit(result) }
+        if let result = state.fenceDeadBroker(broker, epoch: epoch(broker)) { commit(result) }
     }
 
     mutating func unfence(_ broker: NodeID, epoch: BrokerEpoch) throws {
@@ -144,15 +144,15 @@ struct SimulatedController {
                     leader: .broker(leader), offlineReplicas: [])), at: image.nextOffset)
         state = ControllerState(
             image: image, options: state.options, now: .zero, generator: state.generator)
-        note()
+        recordImage()
     }
 
     private mutating func commit<Reply>(_ result: ControllerResult<Reply>) {
         state.adopt(result)
-        note()
+        recordImage()
     }
 
-    private mutating func note() {
+    private mutating func recordImage() {
         let settled = state.image.partition(id)?.settledReplicas.count ?? 0
         log.append(
             Image(

@@ -58,7 +58,7 @@ struct CompactedTransactionsTests {
     }
 
     @Test("A marker is removed once it has expired and its records are gone")
-    func markersGo() throws {
+    func expiredMarkersAreRemoved() throws {
         var policy = CompactionPolicy()
         policy.deleteRetention = .seconds(60)
         try append(1, ("a", "1"))
@@ -68,7 +68,7 @@ struct CompactedTransactionsTests {
         try append(1, ("c", "1"))
         try end(1, commits: true)
         try close()
-        func again(_ key: String) throws {
+        func recompactionIsIdempotent(_ key: String) throws {
             try log.put(Keyed(key: key, value: "x"))
             try close()
         }
@@ -77,16 +77,16 @@ struct CompactedTransactionsTests {
         #expect(try markers() == [1, 3, 5])
         #expect(try log.batches().filter { $0.header.deleteHorizon == 62_000 }.count == 1)
         #expect(try log.abortedTransactions(from: 0, below: 6).map(\.lastOffset) == [3])
-        try again("x")
+        try recompactionIsIdempotent("x")
         _ = try #require(try log.compact(policy, now: 61_999))
         #expect(try markers() == [1, 3, 5])
-        try again("a")
+        try recompactionIsIdempotent("a")
         #expect(log.expireProducers(before: 62_000, belowOffset: .max) == 1)
         _ = try #require(try log.compact(policy, now: 62_000 + day))
         // The first marker's records are gone, so its retention starts; the abort marker has expired.
         #expect(try markers() == [1, 5])
         #expect(try log.abortedTransactions(from: 0, below: 9) == [])
-        try again("y")
+        try recompactionIsIdempotent("y")
         _ = try #require(try log.compact(policy, now: 62_000 + 2 * day))
         #expect(try markers() == [5])
         #expect(table(try log.keyed()) == ["c": "1", "x": "x", "a": "x", "y": "x"])
@@ -113,7 +113,7 @@ struct CompactedTransactionsTests {
     }
 
     @Test("A marker above the limit, even in the active segment, decides its records' outcome")
-    func markerAbove() throws {
+    func markerAboveTheLimit() throws {
         try log.put(Keyed(key: "a", value: "1"))
         try append(1, ("a", "2"))
         try append(2, ("b", "2"))
@@ -139,7 +139,7 @@ struct CompactedTransactionsTests {
     }
 
     @Test("Recompacting after a lost checkpoint gives the same result")
-    func again() throws {
+    func recompactionIsIdempotent() throws {
         for number in 0..<40 {
             let producer = Int64(number % 3)
             try append(producer, ("\(number % 5)", "\(number)"), ("\(number % 7)", "\(number)"))

@@ -47,22 +47,22 @@ private final class Countdown: Sendable {
         }
         do {
             // Like the broker, the test cancels a segment that cannot be installed.
-            let survey = log.compactionSnapshot(below: .max)
+            let snapshot = log.compactionSnapshot(below: .max)
             var compaction = try LogCompaction(
-                survey, policy: CompactionPolicy(), options: CompactionOptions(now: 10_000))
+                snapshot, policy: CompactionPolicy(), options: CompactionOptions(now: 10_000))
             _ = try compaction.prepare()
             while let segment = try compaction.next() {
                 var retired: RetiredSegments?
                 do {
                     retired = try log.install(segment)
                 } catch {
-                    try segment.concludeSwap()
+                    try segment.finalizeSwap()
                     throw error
                 }
-                try segment.concludeSwap()
+                try segment.finalizeSwap()
                 try retired?.remove()
             }
-            if try compaction.finish() { log.compacted(to: compaction.endOffset, survey) }
+            if try compaction.finish() { log.compacted(to: compaction.endOffset, snapshot) }
         } catch let error as LogError {
             guard case .io(let cause) = error, cause.isOutOfSpace else {
                 Issue.record("call \(number): \(error)")
@@ -91,7 +91,7 @@ private final class Countdown: Sendable {
 
 /// D8, S8: on a full disk a change fails atomically, and succeeds once there is space.
 @Test(arguments: [EIO, EMFILE, ENOSPC])
-func whateverFailsInACompactionNothingIsMissingAtTheNextStart(code: Int32) throws {
+func noCompactionFailureLosesRecordsAtRestart(code: Int32) throws {
     var number = 0
     var wasReached = true
     while wasReached {

@@ -103,10 +103,10 @@ private struct Run {
                 in: (committed.rawValue + 3)...log.logEndOffset.rawValue, using: &generator))
         durable = min(durable, target + -3)
         epoch = epoch.next
-        let isCut = target < log.logEndOffset
+        let isTruncated = target < log.logEndOffset
         try log.truncate(to: target)
         entries = entries.filter { $0.key < log.logEndOffset }
-        if isCut { latestStart = log.logStartOffset }
+        if isTruncated { latestStart = log.logStartOffset }
     }
 
     mutating func advanceStart() throws {
@@ -161,9 +161,9 @@ private struct Run {
         var options = CompactionOptions(now: Int64(counter))
         options.memory = [0, 100, 10_000].randomElement(using: &generator) ?? 0
         options.producerRetention = .milliseconds(100)
-        let survey = log.compactionSnapshot(below: limit)
+        let snapshot = log.compactionSnapshot(below: limit)
         do {
-            var compaction = try LogCompaction(survey, policy: policy, options: options)
+            var compaction = try LogCompaction(snapshot, policy: policy, options: options)
             try intervene()
             guard try compaction.prepare() else { return }
             #expect(compaction.endOffset <= limit, "seed \(seed)")
@@ -173,8 +173,8 @@ private struct Run {
                 try intervene()
                 let retired = try log.install(segment)
                 try intervene()
-                try segment.concludeSwap()
-                if retired != nil, !log.isOutdated(survey) {
+                try segment.finalizeSwap()
+                if retired != nil, !log.isOutdated(snapshot) {
                     let present = try log.keyed()
                     for offset in entries.keys
                     where offset < limit && offset >= log.logStartOffset
@@ -190,12 +190,12 @@ private struct Run {
             try intervene()
             if try compaction.finish() {
                 try intervene()
-                log.compacted(to: compaction.endOffset, survey)
+                log.compacted(to: compaction.endOffset, snapshot)
             }
         } catch let error as LogError {
             if disk.isDown { throw error }
             // The log changed during the compaction, unless a call failed.
-            #expect(log.isOutdated(survey) || disk.faultCount > 0, "seed \(seed): \(error)")
+            #expect(log.isOutdated(snapshot) || disk.faultCount > 0, "seed \(seed): \(error)")
         }
     }
 
@@ -327,7 +327,7 @@ private struct Run {
         try check()
     }
 
-    mutating func goThroughFaults(steps: Int) throws {
+    mutating func runWithFaults(steps: Int) throws {
         for _ in 0..<steps {
             disk.fail(.random(oneIn: 5, using: &generator))
             var failure: (any Error)?
@@ -342,7 +342,7 @@ private struct Run {
             if isRestarting || directory.health.failure != nil
                 || log.checkpoint(highWatermark: 0) == nil
             {
-                try recoverThroughFaults()
+                try recoverWithFaults()
             } else {
                 // The change was atomic.
                 newStart = nil
@@ -354,7 +354,7 @@ private struct Run {
         try checkRecovered()
     }
 
-    private mutating func recoverThroughFaults() throws {
+    private mutating func recoverWithFaults() throws {
         while true {
             if Bool.random(using: &generator) { disk.restart() } else { disk.restartProcess() }
             disk.fail(.random(oneIn: 2, using: &generator))
@@ -380,5 +380,5 @@ private struct Run {
 /// D9, S6, S8: whichever call fails, the old segments are there, or the new one.
 @Test(arguments: logSeeds) func anyCallOfACompactionMayFail(seed: UInt64) throws {
     var run = try Run(seed: seed)
-    try run.goThroughFaults(steps: 100)
+    try run.runWithFaults(steps: 100)
 }

@@ -105,12 +105,12 @@ extension Log {
         below limit: Offset? = nil, committedEnd: Offset? = nil, purgeLimit: Offset = .max,
         between: () throws -> Void = {}
     ) throws -> CompactionSummary? {
-        let survey = compactionSnapshot(
+        let snapshot = compactionSnapshot(
             below: limit ?? durableOffset, committedEnd: committedEnd)
         var options = CompactionOptions(now: now)
         options.memory = memory
         options.purgeLimit = purgeLimit
-        var compaction = try LogCompaction(survey, policy: policy, options: options)
+        var compaction = try LogCompaction(snapshot, policy: policy, options: options)
         try between()
         guard try compaction.prepare() else { return nil }
         try between()
@@ -118,14 +118,14 @@ extension Log {
             try between()
             let retired = try install(segment)
             try between()
-            try segment.concludeSwap()
+            try segment.finalizeSwap()
             try between()
             try retired?.remove()
             if retired == nil { return nil }
         }
         try between()
         guard try compaction.finish() else { return nil }
-        compacted(to: compaction.endOffset, survey)
+        compacted(to: compaction.endOffset, snapshot)
         return compaction.summary
     }
 }

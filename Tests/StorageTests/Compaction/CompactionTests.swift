@@ -86,7 +86,7 @@ struct CompactionTests {
     }
 
     @Test("Keys are read only from the dirty range, and superseded in the clean range too")
-    func secondTime() throws {
+    func secondCompaction() throws {
         for number in 0..<30 {
             try log.put(
                 Keyed(key: "\(number % 10)", value: "\(number)"))
@@ -102,8 +102,8 @@ struct CompactionTests {
         try log.put(
             Keyed(key: "open", value: "1"), epoch: 3)
         try log.flush()
-        var survey = log.compactionSnapshot(below: .max)
-        let need = try survey.backlog(by: CompactionPolicy(), now: 0)
+        var snapshot = log.compactionSnapshot(below: .max)
+        let need = try snapshot.backlog(by: CompactionPolicy(), now: 0)
         #expect(need.firstDirtyOffset == 30 && need.endOffset == 35)
         #expect(need.cleanBytes > 0 && need.dirtyBytes > 0)
         #expect(!need.isDue(by: CompactionPolicy()) || need.dirtyRatio > 0.5)
@@ -121,14 +121,14 @@ struct CompactionTests {
         }
         try log.roll()
         try log.flush()
-        var survey = log.compactionSnapshot(below: .max)
-        let need = try survey.backlog(by: policy, now: 20_000)
+        var snapshot = log.compactionSnapshot(below: .max)
+        let need = try snapshot.backlog(by: policy, now: 20_000)
         #expect(need.dirtyRatio == 1 && need.isDue(by: policy))
         policy.minDirtyRatio = 1
         #expect(!need.isDue(by: policy))
         policy.maxLag = .seconds(21)
-        #expect(!(try survey.backlog(by: policy, now: 20_000).isDue(by: policy)))
-        #expect(try survey.backlog(by: policy, now: 21_001).isDue(by: policy))
+        #expect(!(try snapshot.backlog(by: policy, now: 20_000).isDue(by: policy)))
+        #expect(try snapshot.backlog(by: policy, now: 21_001).isDue(by: policy))
     }
 
     @Test("Records younger than the minimum lag are left alone")
@@ -167,7 +167,7 @@ struct CompactionTests {
     }
 
     @Test("The active segment is rolled when its records are overdue")
-    func quietTopic() throws {
+    func idleTopic() throws {
         try log.put(
             Keyed(key: "k", value: "1", timestamp: 1_000))
         var policy = CompactionPolicy()
@@ -270,7 +270,7 @@ struct CompactionTests {
     }
 
     @Test("With little memory, compaction proceeds in several passes", arguments: [0, 72, 480])
-    func littleMemory(memory: Int) throws {
+    func multiplePassesWithLittleMemory(memory: Int) throws {
         for number in 0..<100 {
             try log.put(
                 Keyed(key: "\(number % 40)", value: "a\(number)"),
@@ -316,7 +316,7 @@ struct CompactionTests {
         _ = try compaction.prepare()
         while let segment = try compaction.next() {
             _ = try log.install(segment)
-            try segment.concludeSwap()
+            try segment.finalizeSwap()
         }
         let batches = try log.batches().map(\.header)
         #expect(batches.map(\.producerID) == [-1, 1, 2, -1, 5, 4])
@@ -404,9 +404,9 @@ struct CompactionTests {
     let segment = try #require(try compaction.next())
     #expect(try log.install(segment) != nil)
     var fault = DiskFault.broken(after: 0)
-    fault.concerns = { $0 == operation && $1.contains(operation == "remove" ? ".swap" : ".log") }
+    fault.appliesTo = { $0 == operation && $1.contains(operation == "remove" ? ".swap" : ".log") }
     disk.fail(fault)
-    #expect(throws: LogError.self) { try segment.concludeSwap() }
+    #expect(throws: LogError.self) { try segment.finalizeSwap() }
     disk.fail(nil)
     #expect(try log.compact() != nil)
     #expect(log.firstDirtyOffset == 40)

@@ -12,7 +12,7 @@ private func offset(_ map: OffsetMap, _ key: String) -> Offset? {
     return key.withUTF8 { map.offset(of: UnsafeRawBufferPointer($0)) }
 }
 
-@Test func aMapOfKeysKnowsTheLastOffsetOfEach() {
+@Test func theOffsetMapKeepsTheLastOffsetOfEachKey() {
     let map = OffsetMap(memory: 24 * 1_000)
     var generator = SeededGenerator(seed: 7)
     var model: [String: Offset] = [:]
@@ -22,7 +22,7 @@ private func offset(_ map: OffsetMap, _ key: String) -> Offset? {
         #expect(put(map, key, Offset(number)))
     }
     #expect(map.count == model.count)
-    for (key, place) in model { #expect(offset(map, key) == place) }
+    for (key, expected) in model { #expect(offset(map, key) == expected) }
     #expect(offset(map, "another") == nil)
     #expect(offset(map, "") == nil)
 }
@@ -45,7 +45,7 @@ private func offset(_ map: OffsetMap, _ key: String) -> Offset? {
 }
 
 /// The key is the numbers from 0 to 15, and the input begins like it, as in the test vectors of the authors.
-@Test func keysAreHashedAsSipHashSays() {
+@Test func hashesMatchTheSipHashTestVectors() {
     let hasher = KeyHasher(first: 0x0706_0504_0302_0100, second: 0x0f0e_0d0c_0b0a_0908)
     func hash(_ count: UInt8) -> [UInt8] {
         let hash = Array(0..<count).withUnsafeBytes { hasher.hash($0) }

@@ -106,7 +106,7 @@ import Testing
 
     /// E3, D4, S1: the files beside the log may vanish or lie, and results do not change.
     @Test(arguments: [true, false])
-    func snapshotsAndIndexesMayVanishOrLie(isClean: Bool) throws {
+    func missingOrCorruptSnapshotsAndIndexesChangeNoResults(isClean: Bool) throws {
         let directory = try TemporaryDirectory()
         let (logs, log, _) = try open(directory.path)
         try fill(log)
@@ -158,7 +158,7 @@ import Testing
     }
 
     /// After a truncation, producer state comes from a snapshot at or below the new end, and later snapshots are gone.
-    @Test func truncationGoesBackAndForgetsLaterSnapshots() throws {
+    @Test func truncationRewindsStateAndDeletesLaterSnapshots() throws {
         let directory = try TemporaryDirectory()
         let (_, log, _) = try open(directory.path)
         try fill(log)
@@ -200,7 +200,7 @@ import Testing
         #expect(try names(directory, ".txnindex") == [])
     }
 
-    @Test func abortedTransactionsAreFoundInWhateverIsRead() throws {
+    @Test func abortedTransactionsAreFoundForAnyReadRange() throws {
         let directory = try TemporaryDirectory()
         let (logs, log, _) = try open(directory.path)
         var random = SeededGenerator(seed: 3)
@@ -249,16 +249,16 @@ import Testing
             try log.send(round % 3 == 0 ? .commit : .abort, 7, round + 1)
         }
         let (_, all) = try log.replayed()
-        func spoil(_ directory: TemporaryDirectory) throws {
+        func corruptIndexes(_ directory: TemporaryDirectory) throws {
             let found = try names(directory, ".txnindex")
             #expect(found.count > 5)
             for name in found { try directory.write([1, 2, 3], to: "t-0/\(name)") }
         }
         let copy = try directory.copy()
         let (logs, again, _) = try open(copy.path)
-        try spoil(copy)
+        try corruptIndexes(copy)
         #expect(try again.abortedTransactions(from: 0, below: 400) == all)
-        try spoil(copy)
+        try corruptIndexes(copy)
         try again.truncate(to: 202)
         #expect(logs.health.failure == nil)
         #expect(
@@ -266,7 +266,7 @@ import Testing
         )
         try again.send(producerBatch(7, 50, sequence: 2, transactional: true))
         let other = try directory.copy()
-        try spoil(other)
+        try corruptIndexes(other)
         let (_, whole, _) = try open(other.path)
         #expect(try whole.abortedTransactions(from: 0, below: 400) == all)
     }

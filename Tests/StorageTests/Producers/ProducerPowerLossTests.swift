@@ -236,7 +236,7 @@ private struct ProducerRun {
 
 /// E1, E2, E3: each batch is in the log once, despite power losses and lost responses; S1, S3: the log is the truth,
 /// and ends with its last whole batch.
-@Test(arguments: logSeeds) func producersAreKnownAfterAnyPowerFailure(seed: UInt64) throws {
+@Test(arguments: logSeeds) func producerStateSurvivesAnyPowerLoss(seed: UInt64) throws {
     var run = try ProducerRun(seed: seed)
     try run.go(steps: 120)
 }

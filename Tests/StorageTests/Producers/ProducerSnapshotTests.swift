@@ -18,7 +18,7 @@ import Testing
             transactions: [TransactionIndexSummary(segment: 0, count: 1, crc: 12)])
     }
 
-    @Test func whatIsWrittenIsRead() throws {
+    @Test func snapshotsRoundTrip() throws {
         let snapshot = try sample()
         let read = try #require(ProducerSnapshot(decoding: snapshot.encoded))
         #expect(read == snapshot)
@@ -30,7 +30,7 @@ import Testing
     }
 
     /// Kafka's reader takes the version, checksum and entries, and ignores the rest.
-    @Test func theBeginningIsAsKafkaHasIt() throws {
+    @Test func thePrefixMatchesKafkasFormat() throws {
         var buffer = ByteBuffer(bytes: try sample().encoded)
         let version = buffer.readInteger(as: Int16.self)
         let crc = buffer.readInteger(as: UInt32.self)
@@ -52,7 +52,7 @@ import Testing
         #expect(try entry() == [9, 6, 0, 10, 0, 77, -1, 10])
     }
 
-    @Test func kafkasOwnIsRead() throws {
+    @Test func kafkaSnapshotsAreRead() throws {
         var body = ByteBuffer()
         body.writeInteger(1 as Int32)
         body.writeMultipleIntegers(
@@ -71,7 +71,7 @@ import Testing
     }
 
     /// D15: also with a valid checksum, so that the decoder behind it is exercised.
-    @Test func mutatedFilesAreRefusedOrRead() throws {
+    @Test func mutatedFilesAreRejectedOrRead() throws {
         let bytes = try sample().encoded
         for count in bytes.indices {
             #expect(ProducerSnapshot(decoding: [UInt8](bytes[..<count])) == nil)
@@ -96,7 +96,7 @@ import Testing
         }
     }
 
-    @Test func transactionIndexesAreKafkas() throws {
+    @Test func transactionIndexesUseKafkasFormat() throws {
         let entry = AbortedTransaction(
             producerID: 1, firstOffset: 2, lastOffset: 3, lastStableOffset: 4)
         var index = TransactionIndex()

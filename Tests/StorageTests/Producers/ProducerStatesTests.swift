@@ -41,7 +41,7 @@ import Testing
         """
 
     /// T1, T2, T3: repeated batches are recognised, and gaps and older epochs refused.
-    @Test func eachBatchIsTakenOnceAndInOrder() throws {
+    @Test func eachBatchIsAcceptedOnceAndInOrder() throws {
         var log = HeaderLog()
         for line in Self.table.split(separator: "\n") where !line.hasPrefix("#") {
             let words = line.split { " :+->".contains($0) }.map(String.init)
@@ -146,7 +146,7 @@ import Testing
     }
 
     /// T10: the last stable offset is where the oldest open transaction begins.
-    @Test func whatIsStableEndsWhereTheOldestTransactionBegins() throws {
+    @Test func theLastStableOffsetIsTheStartOfTheOldestTransaction() throws {
         var log = HeaderLog()
         try log.send(producerBatch(1, sequence: 0))
         try log.send(producerBatch(2, sequence: 0, transactional: true))
@@ -211,7 +211,7 @@ import Testing
         #expect(log.states.lastStableOffset(highWatermark: .max) == 3)
     }
 
-    @Test func theLogIsRightWhateverWasKnown() throws {
+    @Test func theLogOverridesEarlierProducerState() throws {
         var log = HeaderLog()
         try log.send(producerBatch(1, 3, sequence: 0, transactional: true))
         for batch in [
@@ -259,7 +259,7 @@ import Testing
         #expect(known[1] != nil && known[2] == nil && known[Int64(most + 1)] != nil)
     }
 
-    @Test func idleProducersAreForgotten() throws {
+    @Test func idleProducersExpire() throws {
         var log = HeaderLog()
         try log.send(producerBatch(1, sequence: 0, timestamp: 100))
         try log.send(producerBatch(2, sequence: 0, transactional: true, timestamp: 100))

@@ -5,7 +5,7 @@ import Storage
 
 /// Measures the rate and latency of durable single-record appends, with one in flight per log.
 struct GroupCommit {
-    private enum Way: String, CaseIterable {
+    private enum Strategy: String, CaseIterable {
         case alone = "each on its own"
         case together = "always all together"
         case adaptive = "whatever is cheaper"
@@ -29,15 +29,15 @@ struct GroupCommit {
             let logs = try (0..<count).map {
                 try Log.open(at: "\(directory)/t-\($0)", afterCleanShutdown: false).0
             }
-            for way in Way.allCases { try measure(way, logs) }
+            for strategy in Strategy.allCases { try measure(strategy, logs) }
             for log in logs { try log.delete() }
         }
     }
 
-    private func measure(_ way: Way, _ logs: [Log]) throws {
+    private func measure(_ strategy: Strategy, _ logs: [Log]) throws {
         let content = try Content(bytes: 1_024)
         guard let volume = try LocalFileSystem().volume(of: directory) else {
-            if way == .alone { print("the file system can't be synced as a whole") }
+            if strategy == .alone { print("the file system can't be synced as a whole") }
             return
         }
         for log in logs { try content.append(to: log) }
@@ -48,7 +48,7 @@ struct GroupCommit {
         let startProcessor = processorTime()
         let start = now()
         var perSync = 0.0
-        if way == .together {
+        if strategy == .together {
             while now() - start < seconds {
                 let appended = now()
                 for log in logs { try content.append(to: log) }
@@ -59,7 +59,7 @@ struct GroupCommit {
             }
             perSync = Double(logs.count)
         } else {
-            let flusher = LogFlusher(volume: way == .adaptive ? volume : nil)
+            let flusher = LogFlusher(volume: strategy == .adaptive ? volume : nil)
             latencies = try keepWriting(content, to: logs, with: flusher)
             flusher.stop()
             let counts = flusher.counts
@@ -69,7 +69,7 @@ struct GroupCommit {
         }
         let time = now() - start
         printRow([
-            "\(logs.count)", way.rawValue, text(Double(latencies.count) / time),
+            "\(logs.count)", strategy.rawValue, text(Double(latencies.count) / time),
             text(latencies.median * 1e6), text(latencies.quantile(0.99) * 1e6),
             text((processorTime() - startProcessor) / Double(latencies.count) * 1e6),
             text(perSync, 1),

@@ -17,8 +17,8 @@ struct OpenLogs {
 
     func run() throws {
         // Another process opens them, so that the memory used to create them is not counted.
-        if isAgain { return try openAgain() }
-        try make()
+        if isAgain { return try reopen() }
+        try createLogs()
         let process = Process()
         process.executableURL = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()
         process.arguments = ["open", directory, "logs=\(count)", "again=1"]
@@ -30,7 +30,7 @@ struct OpenLogs {
         (0..<count).map { PartitionFolder(topic: "t", partition: Int32($0)) }
     }
 
-    private func make() throws {
+    private func createLogs() throws {
         let content = try Content(bytes: 1_024)
         let start = now()
         let volume = try LocalFileSystem().volume(of: directory)
@@ -52,7 +52,7 @@ struct OpenLogs {
         fflush(nil)
     }
 
-    private func openAgain() throws {
+    private func reopen() throws {
         let before = Self.residentBytes
         let start = now()
         let all = try LogDirectory.open("\(directory)/logs")

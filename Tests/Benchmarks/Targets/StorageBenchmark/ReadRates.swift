@@ -36,20 +36,20 @@ struct ReadRates {
 
         print("\(written >> 20) MB; medians of \(rounds) rounds.")
         printHeader(["", "cached: MB/s", "CPU s/GB", "from the disk: MB/s", "CPU s/GB"])
-        let ways: [(String, () throws -> Void)] = [
+        let strategies: [(String, () throws -> Void)] = [
             ("Log.read", { try read(log) }),
             ("pread", { pread(file, written) }),
             ("sendfile to /dev/null", { sendfile(file, written, toSocket: false) }),
             ("sendfile to a socket", { sendfile(file, written, toSocket: true) }),
         ]
-        var rates = [[[Double]]](repeating: [[], [], [], []], count: ways.count)
+        var rates = [[[Double]]](repeating: [[], [], [], []], count: strategies.count)
         for _ in 0..<rounds {
             for isCold in [false, true] {
-                for (number, way) in ways.enumerated() {
+                for (number, strategy) in strategies.enumerated() {
                     if isCold { posix_fadvise(file, 0, 0, POSIX_FADV_DONTNEED) }
                     let start = now()
                     let startProcessor = processorTime()
-                    try way.1()
+                    try strategy.1()
                     let column = isCold ? 2 : 0
                     rates[number][column].append(Double(written) / (now() - start) / 1e6)
                     rates[number][column + 1].append(
@@ -57,9 +57,9 @@ struct ReadRates {
                 }
             }
         }
-        for (way, columns) in zip(ways, rates) {
+        for (strategy, columns) in zip(strategies, rates) {
             printRow(
-                [way.0]
+                [strategy.0]
                     + columns.enumerated().map { text($1.median, $0 % 2 == 0 ? 0 : 2) })
         }
     }

@@ -10,7 +10,7 @@ import Storage
 /// The receiver is a thread that discards the data. Its CPU time is reported separately, because on loopback it does
 /// the copying that the sender avoids.
 struct Serve {
-    private enum Way: String, CaseIterable {
+    private enum Strategy: String, CaseIterable {
         /// `pread` into one buffer; frame head and payload by one `writev`.
         case reused = "pread into a reused buffer, writev"
         /// The same with a new buffer each time, as in a reader that passes buffers on.
@@ -51,28 +51,30 @@ struct Serve {
         printHeader(
             ["strategy"]
                 + Self.sizes.map { "frames of \(sizeText($0)): MB/s, CPU s/GB, receiver's" })
-        var rates: [Way: [[Double]]] = [:]
-        var costs: [Way: [[Double]]] = [:]
-        var receivers: [Way: [[Double]]] = [:]
+        var rates: [Strategy: [[Double]]] = [:]
+        var costs: [Strategy: [[Double]]] = [:]
+        var receivers: [Strategy: [[Double]]] = [:]
         for _ in 0..<rounds {
             for (column, frame) in Self.sizes.enumerated() {
-                for way in Way.allCases {
-                    let (seconds, processor, receiver) = try measure(way, frame, file, size, log)
+                for strategy in Strategy.allCases {
+                    let (seconds, processor, receiver) = try measure(
+                        strategy, frame, file, size, log)
                     let megabytes = Double(size) / 1e6
-                    rates[way, default: Self.sizes.map { _ in [] }][column]
+                    rates[strategy, default: Self.sizes.map { _ in [] }][column]
                         .append(megabytes / seconds)
-                    costs[way, default: Self.sizes.map { _ in [] }][column]
+                    costs[strategy, default: Self.sizes.map { _ in [] }][column]
                         .append(processor / megabytes * 1e3)
-                    receivers[way, default: Self.sizes.map { _ in [] }][column]
+                    receivers[strategy, default: Self.sizes.map { _ in [] }][column]
                         .append(receiver / megabytes * 1e3)
                 }
             }
         }
-        for way in Way.allCases {
-            guard let rates = rates[way], let costs = costs[way], let receivers = receivers[way]
+        for strategy in Strategy.allCases {
+            guard let rates = rates[strategy], let costs = costs[strategy],
+                let receivers = receivers[strategy]
             else { continue }
             printRow(
-                [way.rawValue]
+                [strategy.rawValue]
                     + Self.sizes.indices.map {
                         "\(text(rates[$0].median)), \(text(costs[$0].median, 3)),"
                             + " \(text(receivers[$0].median, 3))"
@@ -102,14 +104,14 @@ struct Serve {
     // MARK: Sending
 
     private func measure(
-        _ way: Way, _ frame: Int, _ file: Int32, _ size: Int, _ log: Log
+        _ strategy: Strategy, _ frame: Int, _ file: Int32, _ size: Int, _ log: Log
     ) throws -> (seconds: Double, processor: Double, receiver: Double) {
         let (sender, receiver) = connectedSockets()
         let drained = Thread { drain(receiver) }
         drained.start()
         let start = now()
         let startProcessor = threadTime()
-        switch way {
+        switch strategy {
         case .reused:
             let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: frame, alignment: 4_096)
             defer { buffer.deallocate() }
@@ -206,7 +208,7 @@ struct Serve {
     private func readAlone(_ file: Int32, _ size: Int, _ log: Log) throws {
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 1 << 20, alignment: 4_096)
         defer { buffer.deallocate() }
-        let ways: [(String, () throws -> Void)] = [
+        let strategies: [(String, () throws -> Void)] = [
             (
                 "bare pread",
                 {
@@ -227,7 +229,7 @@ struct Serve {
         ]
         var results: [String: [(rate: Double, cost: Double)]] = [:]
         for _ in 0..<rounds {
-            for (name, body) in ways {
+            for (name, body) in strategies {
                 let (start, startProcessor) = (now(), threadTime())
                 try body()
                 let megabytes = Double(size) / 1e6
@@ -236,7 +238,7 @@ struct Serve {
                 )
             }
         }
-        for (name, _) in ways {
+        for (name, _) in strategies {
             let values = results[name] ?? []
             printRow([
                 name, text(values.map(\.rate).median), text(values.map(\.cost).median, 3),

@@ -5,7 +5,7 @@ import Glibc
 ///
 /// The appends are slightly smaller than 16 KB, 128 KB and 1 MB, because batches are not block-aligned.
 struct WritePath {
-    private enum Way: String, CaseIterable {
+    private enum Strategy: String, CaseIterable {
         /// Through the page cache to a file that grows.
         case buffered = "buffered, new file"
         /// The same, after `fallocate` of the next chunk, which makes the file longer.
@@ -50,22 +50,22 @@ struct WritePath {
                 printHeader(
                     ["way"]
                         + [16, 128, 1_024].map { "\($0)k: MB/s, CPU s/GB, p99 us" })
-                var cells: [Way: [Cell]] = [:]
+                var cells: [Strategy: [Cell]] = [:]
                 for _ in 0..<rounds {
                     for (column, size) in [16 << 10, 128 << 10, 1 << 20].enumerated() {
-                        for way in Way.allCases {
+                        for strategy in Strategy.allCases {
                             measure(
-                                way, size: size - 100, partitions: partitions,
+                                strategy, size: size - 100, partitions: partitions,
                                 isSynced: isSynced,
-                                into: &cells[way, default: .init(repeating: Cell(), count: 3)][
+                                into: &cells[strategy, default: .init(repeating: Cell(), count: 3)][
                                     column])
                         }
                     }
                 }
-                for way in Way.allCases {
+                for strategy in Strategy.allCases {
                     printRow(
-                        [way.rawValue]
-                            + (cells[way] ?? []).map {
+                        [strategy.rawValue]
+                            + (cells[strategy] ?? []).map {
                                 text($0.rates.median) + ", " + text($0.processor.median, 2) + ", "
                                     + text($0.latency.median)
                             })
@@ -75,16 +75,16 @@ struct WritePath {
     }
 
     private func measure(
-        _ way: Way, size: Int, partitions: Int, isSynced: Bool, into cell: inout Cell
+        _ strategy: Strategy, size: Int, partitions: Int, isSynced: Bool, into cell: inout Cell
     ) {
         let fileBytes = bytes / partitions
         var files = (0..<partitions).map { number in
             WrittenFile(
                 "\(directory)/\(number)", limit: fileBytes,
-                isRecycled: way == .recycled || way == .directRecycled,
-                isDirect: way == .direct || way == .directRecycled,
-                allocation: way == .preallocated || way == .direct
-                    ? .longer : way == .reserved ? .sizeKept : .none,
+                isRecycled: strategy == .recycled || strategy == .directRecycled,
+                isDirect: strategy == .direct || strategy == .directRecycled,
+                allocation: strategy == .preallocated || strategy == .direct
+                    ? .longer : strategy == .reserved ? .sizeKept : .none,
                 chunk: min(64 << 20, max(1 << 20, fileBytes / 4)))
         }
         let content = UnsafeMutableRawBufferPointer.allocate(byteCount: size, alignment: 4_096)

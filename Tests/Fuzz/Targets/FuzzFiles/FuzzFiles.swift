@@ -63,7 +63,7 @@ private func checkIndex(_ bytes: [UInt8]) {
     let rest = bytes.dropFirst(2)
     let split = rest.startIndex + Int(bytes[1]) * rest.count / 256
     let parts = [Array(rest[..<split]), Array(rest[split...])]
-    func look(_ offsets: [UInt8], _ times: [UInt8]) {
+    func checkLookups(_ offsets: [UInt8], _ times: [UInt8]) {
         guard
             let index = SegmentIndex(
                 offsets: offsets, times: times, baseOffset: base, segmentSize: size)
@@ -78,7 +78,7 @@ private func checkIndex(_ bytes: [UInt8]) {
             offsets: newOffsets, times: newTimes, baseOffset: base, segmentSize: size)
         invariant(again?.offsets == index.offsets, "the index does not round-trip")
     }
-    look(parts[0], parts[1])
+    checkLookups(parts[0], parts[1])
     // Again as entries with a valid footer.
     func footed(_ entries: [UInt8]) -> [UInt8] {
         var buffer = ByteBuffer(bytes: entries)
@@ -88,7 +88,7 @@ private func checkIndex(_ bytes: [UInt8]) {
         buffer.writeInteger(crc)
         return Array(buffer.readableBytesView)
     }
-    look(footed(parts[0]), footed(parts[1]))
+    checkLookups(footed(parts[0]), footed(parts[1]))
 }
 
 private func checkProducers(_ bytes: [UInt8]) {

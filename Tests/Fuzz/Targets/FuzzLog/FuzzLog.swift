@@ -76,19 +76,19 @@ private func check(_ bytes: [UInt8], _ options: [UInt8]) throws {
                 recoveryPoint: known, highWatermark: known,
                 logStartOffset: start))
     }
-    let noted = options[0] & 4 != 0 ? Offset(Int64(options[2])) : nil
-    guard let (log, report) = open(isClean: options[0] & 1 != 0, known: known, start: noted)
+    let checkpointed = options[0] & 4 != 0 ? Offset(Int64(options[2])) : nil
+    guard let (log, report) = open(isClean: options[0] & 1 != 0, known: known, start: checkpointed)
     else { return }
     walk(log)
     if report.isCorrupt {
         try log.truncate(to: log.logStartOffset)
     } else if report.outcome != .trusted, known == 0 {
-        let flaw = try log.verify()
-        invariant(flaw == nil, "the recovered log is corrupt: \(report)")
+        let corruption = try log.verify()
+        invariant(corruption == nil, "the recovered log is corrupt: \(report)")
     }
-    let cut = Offset(Int64(options[3]))
-    if report.outcome != .trusted, cut >= log.logStartOffset {
-        try log.truncate(to: cut)
+    let truncationOffset = Offset(Int64(options[3]))
+    if report.outcome != .trusted, truncationOffset >= log.logStartOffset {
+        try log.truncate(to: truncationOffset)
     }
     walk(log)
     var builder = RecordBatchBuilder()

@@ -1,0 +1,113 @@
+package import Essentials
+
+/// The user and client id that quotas apply to.
+package struct ClientName: Hashable, Sendable {
+    @BytewiseString package private(set) var user: String
+    package let id: String
+
+    package init(user: String, id: String) {
+        self.user = user
+        self.id = id.truncated
+    }
+}
+
+/// How long a client has to wait, and for which quota.
+package struct Throttle: Equatable, Sendable, CustomStringConvertible {
+    package var wait: Duration
+    package var quota: QuotaKey
+    package var perSecond: Int64
+
+    package var description: String {
+        "\(wait.milliseconds) ms for \(quota), which is \(perSecond) per second"
+    }
+}
+
+/// Tracks clients' usage of one broker, and computes their throttle times (KIP-13).
+///
+/// Each use costs its amount divided by the quota's rate. A client is throttled once it is more than a second ahead.
+package struct QuotaLedger: Sendable {
+    package struct Totals: Equatable, Sendable {
+        package var producedBytes: Int64 = 0
+        package var fetchedBytes: Int64 = 0
+        package var requests: Int64 = 0
+        var lastUse = MonotonicTime.zero
+    }
+
+    /// A quota and the clients that share it.
+    private struct Account: Hashable {
+        var quota: QuotaKey
+        var perSecond: Int64
+        var owner: ClientName
+    }
+
+    /// Clients choose their own ids, so beyond this limit all new ones are counted as one.
+    package static let maxClients = 10_000
+    private static let others = ClientName(user: "(others)", id: "")
+    private static let burst = Duration.seconds(1)
+    private static let idleExpiry = Duration.seconds(60)
+
+    package private(set) var totals: [ClientName: Totals] = [:]
+    private var buckets: [Account: TokenBucket] = [:]
+    private var cleanups = TokenBucket()
+
+    package init() {}
+
+    /// Counts bytes or requests.
+    package mutating func charge(
+        _ amount: Int, _ kind: QuotaKind, to client: ClientName, in image: AccessImage,
+        now: MonotonicTime
+    ) {
+        if cleanups.admit(oncePer: Self.idleExpiry, now: now) {
+            totals = totals.filter { now - $0.value.lastUse < Self.idleExpiry }
+            buckets = buckets.filter { $0.value.fullAt > now }
+        }
+        let name = totals.count < Self.maxClients || totals[client] != nil ? client : Self.others
+        totals[name, default: Totals()].add(Int64(amount), kind, now: now)
+        guard let account = account(kind, of: client, in: image) else { return }
+        let share = Duration.seconds(min(Double(amount) / Double(account.perSecond), 86_400))
+        buckets[account, default: TokenBucket()].take(share, now: now)
+    }
+
+    /// How long the client's next request has to wait; `nil` if it need not.
+    ///
+    /// - Parameter kind: what the request uses besides being a request.
+    package func throttle(
+        _ kind: QuotaKind, of client: ClientName, in image: AccessImage, now: MonotonicTime
+    ) -> Throttle? {
+        func throttle(_ kind: QuotaKind) -> Throttle? {
+            guard let account = account(kind, of: client, in: image),
+                let debt = buckets[account]?.debt(now: now), debt > Self.burst
+            else { return nil }
+            return Throttle(
+                wait: debt - Self.burst, quota: account.quota, perSecond: account.perSecond)
+        }
+        guard !buckets.isEmpty else { return nil }
+        return [kind, .requests].compactMap(throttle).max { $0.wait < $1.wait }
+    }
+
+    private func account(
+        _ kind: QuotaKind, of client: ClientName, in image: AccessImage
+    ) -> Account? {
+        guard let (quota, perSecond) = image.quota(kind, for: client) else { return nil }
+        var account = Account(
+            quota: quota, perSecond: perSecond,
+            owner: ClientName(
+                user: quota.user.isEmpty ? "" : client.user,
+                id: quota.clientID.isEmpty ? "" : client.id))
+        if buckets.count >= Self.maxClients, buckets[account] == nil {
+            account.owner = ClientName(user: account.owner.user, id: "")
+        }
+        return account
+    }
+}
+
+extension QuotaLedger.Totals {
+    fileprivate mutating func add(_ amount: Int64, _ kind: QuotaKind, now: MonotonicTime) {
+        lastUse = now
+        switch kind {
+        case .produce: producedBytes &+= amount
+        case .fetch: fetchedBytes &+= amount
+        case .requests: requests &+= amount
+        }
+    }
+}

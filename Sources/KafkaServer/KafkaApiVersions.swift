@@ -1,0 +1,74 @@
+import Essentials
+import HashTreeCollections
+import KafkaWire
+import Metadata
+
+/// Handles `ApiVersions`, the first request that clients send.
+struct KafkaApiVersions: Sendable {
+    var image: @Sendable () -> MetadataImage = { MetadataImage() }
+
+    /// The Kafka features that clients check, with their fixed levels in this release.
+    ///
+    /// - `group.version` 1: the consumer group protocol (KIP-848).
+    /// - `share.version` 1: share groups (KIP-932).
+    /// - `transaction.version` 2: an epoch bump with each transaction (KIP-890).
+    static let fixedFeatures: [(name: String, level: Int16)] = [
+        ("group.version", 1), ("share.version", 1), ("transaction.version", 2),
+    ]
+
+    /// The entry of ApiVersions itself, which comes last in a response.
+    private static let own = advertised { $0 == Kafka.ApiVersions.key }
+    private static let all = advertised { $0 != Kafka.ApiVersions.key } + own
+
+    func apiVersions(_: Kafka.ApiVersions.Request, for call: KafkaCall<Kafka.ApiVersions>) {
+        call.respond(Kafka.ApiVersions.Response(apiKeys: Self.all, featuresOf: image()))
+    }
+
+    /// Returns the ending for an unsupported request: a disconnect, or for `ApiVersions` a version 0 error response.
+    static func rejection(of header: KafkaRequestHeader, route: KafkaRoute?)
+        -> KafkaExchange.Outcome
+    {
+        guard header.apiKey == Kafka.ApiVersions.key else {
+            let name = route?.name ?? "API \(header.apiKey)"
+            return .disconnect(reason: "version \(header.version) of \(name) is not supported")
+        }
+        let response = Kafka.ApiVersions.Response(error: .unsupportedVersion, apiKeys: own)
+        return .response(
+            Kafka.ApiVersions.frame(response, version: 0, correlationID: header.correlationID),
+            owners: [])
+    }
+
+    private static func advertised(
+        where isIncluded: (Int16) -> Bool
+    ) -> [Kafka.ApiVersions.Response.API] {
+        KafkaAPITable.entries.filter { isIncluded($0.key) }.map { entry in
+            // librdkafka before 2.11.1 disables most codecs unless the broker advertises Produce from version 0, which no
+            // client uses (KAFKA-18659).
+            let first = entry.key == Kafka.Produce.key ? 0 : entry.versions.lowerBound
+            return .init(
+                apiKey: entry.key, minVersion: first, maxVersion: entry.versions.upperBound)
+        }
+    }
+}
+
+extension Kafka.ApiVersions.Response {
+    /// Includes the supported and the finalized feature levels (KIP-584).
+    fileprivate init(apiKeys: [API], featuresOf image: MetadataImage) {
+        self.init(apiKeys: apiKeys, finalizedFeaturesEpoch: image.nextOffset.rawValue)
+        for (name, level) in KafkaApiVersions.fixedFeatures {
+            supportedFeatures.append(.init(name: name, minVersion: level, maxVersion: level))
+            finalizedFeatures.append(
+                .init(name: name, maxVersionLevel: level, minVersionLevel: level))
+        }
+        for name in MetadataFeatures.names {
+            guard let levels = MetadataFeatures.supportedLevels(of: name) else { continue }
+            supportedFeatures.append(
+                .init(
+                    name: name, minVersion: Int16(clamping: levels.lowerBound),
+                    maxVersion: Int16(clamping: levels.upperBound)))
+            guard let level = image.features[name].map({ Int16(clamping: $0) }) else { continue }
+            finalizedFeatures.append(
+                .init(name: name, maxVersionLevel: level, minVersionLevel: level))
+        }
+    }
+}

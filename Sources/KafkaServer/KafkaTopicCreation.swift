@@ -1,0 +1,151 @@
+import AdminProtos
+import BrokerServices
+import Configuration
+import Controller
+import Essentials
+import HashTreeCollections
+import KafkaWire
+import Metadata
+import NodeCore
+
+/// Handles `CreateTopics` and automatic topic creation.
+struct KafkaTopicCreation: Sendable {
+    let metadata: BrokerMetadata
+    let admin: KafkaAdmin
+
+    /// The maximum number of topics that one request creates automatically.
+    private static let maxAutoCreations = 100
+
+    func createTopics(
+        _ request: Kafka.CreateTopics.Request, _ context: KafkaContext
+    ) async -> Kafka.CreateTopics.Response {
+        var response = Kafka.CreateTopics.Response()
+        if let limitError = Failure(partitionsInRequest: partitionCount(of: request)) {
+            response.topics = request.topics.map { topic in
+                var entry = Kafka.CreateTopics.Response.Topic(name: topic.name, configs: [])
+                (entry.error, entry.errorMessage) = limitError.kafkaError
+                return entry
+            }
+            return response
+        }
+        // Stop if the client has disconnected; it will retry.
+        for topic in request.topics where !Task.isCancelled {
+            response.topics.append(
+                await create(topic, validateOnly: request.validateOnly, for: context.caller))
+        }
+        guard !request.validateOnly else { return response }
+        await admin.spread.waitForAllBrokers()
+        guard context.version >= 5 else { return response }
+        for index in response.topics.indices where response.topics[index].error == nil {
+            await addConfigs(to: &response.topics[index], for: context.caller)
+        }
+        return response
+    }
+
+    private func partitionCount(of request: Kafka.CreateTopics.Request) -> Int {
+        let defaultCount = metadata.current.settings(of: .clusterDefault, node: admin.configuration)
+            .defaultPartitions
+        return request.topics.reduce(0) { sum, topic in
+            guard topic.assignments.isEmpty else { return sum + topic.assignments.count }
+            return sum
+                + (topic.partitionCount == -1 ? defaultCount : max(0, Int(topic.partitionCount)))
+        }
+    }
+
+    private func create(
+        _ topic: Kafka.CreateTopics.Request.Topic, validateOnly: Bool, for caller: Caller
+    ) async -> Kafka.CreateTopics.Response.Topic {
+        var entry = Kafka.CreateTopics.Response.Topic(name: topic.name, configs: [])
+        do {
+            let created = try await admin.services.cluster.createTopic(
+                try NewTopic(topic), validateOnly: validateOnly, for: caller)
+            entry.topicID = TopicID(created.topicID) ?? .zero
+            entry.partitionCount = created.partitions
+            entry.replicationFactor = Int16(clamping: created.replicationFactor)
+        } catch {
+            (entry.error, entry.errorMessage) = Failure(error).kafkaError
+        }
+        return entry
+    }
+
+    /// Adds a new topic's configs to its result, or the error that prevented reading them.
+    private func addConfigs(to topic: inout Kafka.CreateTopics.Response.Topic, for caller: Caller)
+        async
+    {
+        do throws(Failure) {
+            topic.configs = try await admin.configs(ofTopic: topic.name, for: caller).map {
+                config in
+                let wire = config.wire(synonyms: false, documentation: false)
+                return Kafka.CreateTopics.Response.Topic.Config(
+                    name: wire.name, value: wire.value, configSource: wire.configSource)
+            }
+        } catch {
+            topic.configError = error.kafkaCode
+        }
+    }
+
+    /// Creates the missing topics with the cluster's defaults, and returns the failures by topic name.
+    ///
+    /// Internal topics are skipped: brokers create them on demand, with their own settings.
+    func autoCreate(_ names: [String], for caller: Caller) async -> [String: Failure] {
+        var failures: [String: Failure] = [:]
+        let image = metadata.current
+        let missing = names.filter { image.topic(named: $0) == nil && !InternalTopics.contains($0) }
+            .prefix(Self.maxAutoCreations)
+        for name in missing {
+            do {
+                try await admin.services.cluster.createTopicAutomatically(name, for: caller)
+            } catch {
+                let failure = Failure(error)
+                // Another client may have created it concurrently.
+                if failure.code != .topicAlreadyExists { failures[name] = failure }
+                // Without a controller the others would fail too, each after several seconds.
+                if failure.isRetriable { break }
+            }
+        }
+        if failures.count < missing.count { await admin.spread.waitForAllBrokers() }
+        return failures
+    }
+}
+
+extension Failure {
+    /// The error for a whole request that would create too many partitions, as in Kafka; `nil` within the limit.
+    init?(partitionsInRequest count: Int) {
+        guard count > Settings.maxPartitions else { return nil }
+        self.init(
+            .policyViolation,
+            "one request creates at most \(Settings.maxPartitions) partitions, not \(count); send several"
+        )
+    }
+}
+
+extension NewTopic {
+    /// - Throws: for invalid counts, including 0, which means the default in `NewTopic` (Kafka uses -1).
+    fileprivate init(_ topic: Kafka.CreateTopics.Request.Topic) throws(Failure) {
+        self.init(name: topic.name)
+        for config in topic.configs where !KafkaConfig.isIgnored(config.name, config.value) {
+            configs[config.name] = config.value
+        }
+        if topic.assignments.isEmpty {
+            guard topic.partitionCount == -1 || topic.partitionCount > 0 else {
+                throw Failure(
+                    .invalidPartitions,
+                    "a topic needs at least 1 partition, not \(topic.partitionCount)")
+            }
+            guard topic.replicationFactor == -1 || topic.replicationFactor > 0 else {
+                throw Failure(
+                    .invalidReplicationFactor,
+                    "the replication factor must be at least 1, not \(topic.replicationFactor)")
+            }
+            partitions = max(0, Int(topic.partitionCount))
+            replicationFactor = max(0, Int(topic.replicationFactor))
+            return
+        }
+        let sorted = topic.assignments.sorted { $0.partition < $1.partition }
+        guard sorted.enumerated().allSatisfy({ Int($0.element.partition) == $0.offset }) else {
+            throw Failure(
+                .invalidRequest, "the assignment must list each partition once, starting at 0")
+        }
+        assignments = sorted.map { $0.brokerIDs.map { NodeID($0) } }
+    }
+}
