@@ -175,7 +175,7 @@ extension ClusterTests {
         @Test(.enabled(if: RunningProcess.python != nil))
         func pythonAndCurlConsumersShareATopic() async throws {
             let examples = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
-                .appendingPathComponent("../../Protocols/examples").standardizedFileURL
+                .appendingPathComponent("../../../Protocols/examples").standardizedFileURL
             try await Cluster.with(brokers: 2) { cluster in
                 try await cluster.millrace("topic", "create", "t", "--partitions", "4")
                 func start(_ program: String, _ file: String) throws -> RunningProcess {
