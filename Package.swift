@@ -172,7 +172,8 @@ let package = Package(
         module(
             "Millrace",
             [
-                "AccessProtos", "AdminProtos", "Configuration", "DataProtos", "Essentials",
+                "AccessProtos", "AdminProtos", "CCrypto", "Configuration", "DataProtos",
+                "Essentials",
                 "Network", "RPC", "Records", nioCore, nioPosix, protobuf, deque, logging,
             ], path: "Sources/Client", exclude: ["README.md"]),
         module(

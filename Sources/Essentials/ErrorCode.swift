@@ -61,6 +61,7 @@ package enum ErrorCode: Int16, Sendable, CaseIterable, Hashable {
     case groupIDNotFound = 69
     case fetchSessionIDNotFound = 70
     case invalidFetchSessionEpoch = 71
+    case topicDeletionDisabled = 73
     case fencedLeaderEpoch = 74
     case unknownLeaderEpoch = 75
     case unsupportedCompressionType = 76
@@ -169,6 +170,7 @@ package enum ErrorCode: Int16, Sendable, CaseIterable, Hashable {
         case .groupIDNotFound: "GROUP_ID_NOT_FOUND"
         case .fetchSessionIDNotFound: "FETCH_SESSION_ID_NOT_FOUND"
         case .invalidFetchSessionEpoch: "INVALID_FETCH_SESSION_EPOCH"
+        case .topicDeletionDisabled: "TOPIC_DELETION_DISABLED"
         case .fencedLeaderEpoch: "FENCED_LEADER_EPOCH"
         case .unknownLeaderEpoch: "UNKNOWN_LEADER_EPOCH"
         case .unsupportedCompressionType: "UNSUPPORTED_COMPRESSION_TYPE"
@@ -253,7 +255,8 @@ package enum ErrorCode: Int16, Sendable, CaseIterable, Hashable {
             .groupMaxSizeReached, .fencedInstanceID, .groupSubscribedToTopic, .fencedMemberEpoch,
             .unreleasedInstanceID, .unsupportedAssignor, .staleMemberEpoch,
             .invalidRegularExpression, .electionNotNeeded, .noReassignmentInProgress,
-            .invalidReplicaAssignment, .securityDisabled, .mismatchedEndpointType,
+            .invalidReplicaAssignment, .securityDisabled, .topicDeletionDisabled,
+            .mismatchedEndpointType,
             .transactionalIDAuthorizationFailed, .topicAuthorizationFailed,
             .groupAuthorizationFailed, .clusterAuthorizationFailed, .unsupportedSaslMechanism,
             .illegalSaslState, .saslAuthenticationFailed, .unacceptableCredential,

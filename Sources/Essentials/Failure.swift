@@ -121,7 +121,8 @@ extension Failure.Status {
                 .featureUpdateFailed, .invalidVoterKey, .notCoordinator, .illegalGeneration,
                 .unknownMemberID, .nonEmptyGroup, .fencedInstanceID, .groupSubscribedToTopic,
                 .fencedMemberEpoch, .unreleasedInstanceID, .electionNotNeeded,
-                .noReassignmentInProgress, .securityDisabled, .fetchSessionIDNotFound,
+                .noReassignmentInProgress, .securityDisabled, .topicDeletionDisabled,
+                .fetchSessionIDNotFound,
                 .invalidFetchSessionEpoch, .fetchSessionTopicIDError, .invalidProducerIDMapping,
                 .producerFenced, .invalidRecordState, .shareSessionNotFound,
                 .invalidShareSessionEpoch:
