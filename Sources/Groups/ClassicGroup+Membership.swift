@@ -64,9 +64,8 @@ extension ClassicGroup {
             return rejoin(known, request, call, &context)
         }
         guard id.isEmpty || pendingMembers.contains(id) else { throw .unknownMember(id, of: name) }
-        guard members.count + pendingMembers.count < context.settings.maxGroupSize || !id.isEmpty
-        else {
-            throw .groupIsFull(name, limit: context.settings.maxGroupSize)
+        if id.isEmpty {
+            try context.checkCapacity(of: name, members: members.count + pendingMembers.count)
         }
         var member = GroupMember(
             sessionTimeout: request.sessionTimeout, rebalanceTimeout: request.rebalanceTimeout)
@@ -308,9 +307,9 @@ extension ClassicGroup {
             }
     }
 
-    /// Validates the committer; commits are rejected between the start of a generation and its assignment.
+    /// Validates the committer; between the start of a generation and its assignment, only transactions may commit.
     mutating func checkCommit(
-        _ request: OffsetCommitRequest, _ context: inout StepContext
+        _ request: OffsetCommitRequest, isTransactional: Bool, _ context: inout StepContext
     ) throws(Failure) {
         if request.member.isEmpty, request.epoch < 0 {
             guard members.isEmpty else { throw .onlyMembersCommit(name, count: members.count) }
@@ -320,7 +319,7 @@ extension ClassicGroup {
             ClassicMemberID(
                 group: name, member: request.member, instance: request.instance,
                 generation: request.epoch))
-        guard phase != .completing else { throw .rebalancing(name) }
+        guard phase != .completing || isTransactional else { throw .rebalancing(name) }
         if !isWaiting(request.member) { renewSession(of: request.member, &context) }
     }
 }

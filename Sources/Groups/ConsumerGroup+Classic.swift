@@ -111,9 +111,7 @@ extension ConsumerGroup {
         }
         let new = id.isEmpty ? context.newMemberID(for: request.client) : id
         let predecessor = try predecessor(of: new, instance: instance, context)
-        if predecessor == nil, members.count >= context.settings.maxGroupSize {
-            throw .groupIsFull(name, limit: members.count)
-        }
+        if predecessor == nil { try context.checkCapacity(of: name, members: members.count) }
         var member =
             predecessor.flatMap { members[$0] }
             ?? GroupMember(

@@ -2,8 +2,8 @@ import Coordination
 import Essentials
 
 /// The maximum number of topics in a subscription, and the maximum total length of their names.
-private let maxTopics = 10_000
-private let maxTopicBytes = 128 << 10
+private let maxTopics = 50_000
+private let maxTopicBytes = 1 << 20
 private let maxClientAssignors = 20
 /// The maximum total size of a group's subscriptions, which are rewritten with every assignment.
 private let maxSubscriptionBytes = 16 << 20
@@ -16,9 +16,7 @@ extension ConsumerGroup {
         let id =
             request.member.isEmpty ? context.newMemberID(for: request.client) : request.member
         let predecessor = try predecessor(of: id, instance: request.instance, context)
-        if predecessor == nil, members.count >= context.settings.maxGroupSize {
-            throw .groupIsFull(name, limit: members.count)
-        }
+        if predecessor == nil { try context.checkCapacity(of: name, members: members.count) }
         var member =
             predecessor.flatMap { members[$0] }
             ?? GroupMember(
@@ -152,6 +150,8 @@ extension ConsumerGroup {
         if request.epoch == known.epoch || context.breaks(.oldReportsRelease) {
             if let report = owned ?? earlyReports[id] {
                 confirmRevocation(report, by: id, &context)
+                // G4: a delayed commit for a revoked partition must not overwrite those of its next owner.
+                if streams[id] == nil, !known.revoking.isSubset(of: report) { bumpEpoch(of: id) }
             }
             earlyReports[id] = nil
         } else if streams[id] == nil {

@@ -279,7 +279,9 @@ struct ConsumerGroup: Sendable {
             streams[id]?.lastSent = member.assigned
             let assignment = MemberAssignment(
                 member: id, epoch: member.epoch, sessionTimeout: member.sessionTimeout,
-                partitions: member.assigned.sorted().map { ($0, offsets?[$0]) })
+                partitions: member.assigned.sorted().map { partition in
+                    (partition, offsets?[partition].flatMap { $0.isPosition ? $0 : nil })
+                })
             context.output.events.append((open.stream, .assigned(assignment)))
         }
         if changes.hasNewTask { sendTask(&context) }

@@ -11,16 +11,20 @@ extension GroupCoordinator {
     }
 
     /// Returns, for each entry of the request, the offset to commit or the error.
-    ///
-    /// - Parameter fencing: whether to validate the committing member.
     mutating func check(
-        _ request: OffsetCommitRequest, fencing: Bool = true
+        _ request: OffsetCommitRequest, isTransactional: Bool = false
     ) throws(Failure) -> [Result<CommittedOffset, Failure>] {
-        try checkGroupName(request.group)
+        if !request.group.isEmpty || !request.followsKafkaRules {
+            try checkGroupName(request.group)
+        }
+        try request.group.checkRepetitions(
+            request.entries.count, of: "offsets", else: .invalidCommitOffsetSize)
         try checkMemberNames(request.member, request.instance)
-        let committer = fencing ? try committer(request) : nil
+        let committer = try committer(request, isTransactional: isTransactional)
         return request.entries.map { entry in
-            Result { () throws(Failure) in try offset(of: entry, by: committer) }
+            Result { () throws(Failure) in
+                try offset(of: entry, by: committer, allowsNegative: request.followsKafkaRules)
+            }
         }
     }
 
@@ -29,12 +33,16 @@ extension GroupCoordinator {
         _ results: [Result<CommittedOffset, Failure>], to group: String
     ) -> [Result<CommittedOffset, Failure>] {
         let known = offsets[group]
-        let growth = { (new: CommittedOffset) in
-            max(0, new.footprint - (known?[new.partition]?.footprint ?? 0))
+        let growth = { (new: CommittedOffset) -> Int in
+            guard let old = known?[new.partition] else { return new.footprint + group.excessBytes }
+            return max(0, new.footprint - old.footprint)
         }
         var sum = 0
         for case .success(let committed) in results { sum += growth(committed) }
         do throws(Failure) {
+            if sum > 0 {
+                try checkOffsetCount(of: group, adding: results.compactMap { try? $0.get() })
+            }
             try context.accounts.admit(
                 sum, to: group, by: context.caller, isNew: isNew(group),
                 else: .invalidCommitOffsetSize)
@@ -44,19 +52,33 @@ extension GroupCoordinator {
         }
     }
 
+    /// X4: the key of each offset has the group id, and deleting the group writes all keys in one batch.
+    private func checkOffsetCount(of group: String, adding new: [CommittedOffset]) throws(Failure) {
+        guard group.excessBytes > 0 else { return }
+        let known = offsets[group] ?? GroupOffsets()
+        let added = unstablePartitions(of: group).union(new.map(\.partition)).count {
+            known[$0] == nil
+        }
+        try group.checkRepetitions(
+            known.count + added, of: "offsets", else: .invalidCommitOffsetSize)
+    }
+
     mutating func store(_ committed: CommittedOffset, of group: String) {
         offsets[group, default: GroupOffsets()].set(committed)
         context.output.records.append(.offset(group: group, committed))
     }
 
-    /// Validates the committer; returns `nil` for non-members and for classic groups, whose ownership is unknown.
+    /// Validates the committer; returns `nil` if it need not own the partitions.
     private mutating func committer(
-        _ request: OffsetCommitRequest
+        _ request: OffsetCommitRequest, isTransactional: Bool
     ) throws(Failure) -> Committer? {
+        // Producers older than KIP-447 send no member id or epoch.
+        if isTransactional, request.member.isEmpty, request.epoch < 0 { return nil }
         if context.breaks(.commitsNotFenced) { return nil }
         if let group = consumers[request.group] { return try group.committer(request) }
         if classics[request.group] != nil {
-            try classics[request.group]?.checkCommit(request, &context)
+            try classics[request.group]?.checkCommit(
+                request, isTransactional: isTransactional, &context)
             return nil
         }
         guard request.member.isEmpty, request.epoch < 0 else {
@@ -66,7 +88,7 @@ extension GroupCoordinator {
     }
 
     private func offset(
-        of entry: OffsetCommitRequest.Entry, by committer: Committer?
+        of entry: OffsetCommitRequest.Entry, by committer: Committer?, allowsNegative: Bool
     ) throws(Failure) -> CommittedOffset {
         let partition = entry.partition
         guard let topic = context.topics.topic(partition.topic),
@@ -83,10 +105,16 @@ extension GroupCoordinator {
                 "member '\(committer.id)' no longer owns \(topic.name)-\(partition.partition); discard its "
                     + "records, which the new owner will consume again")
         }
-        guard entry.offset >= 0 else {
+        guard entry.offset >= 0 || allowsNegative else {
             throw Failure(
                 .invalidRequest,
                 "offset \(entry.offset) can't be committed: offsets must not be negative")
+        }
+        // An older release would skip the record, and return to the offset before it.
+        guard entry.offset >= 0 || context.settings.storesKafkaRecords else {
+            throw Failure(
+                .invalidRequest,
+                "negative offsets need a higher metadata level; run `millrace cluster upgrade`")
         }
         // The length is stored as an `int16`.
         let limit = min(context.settings.maxMetadataBytes, Int(Int16.max))
@@ -144,8 +172,10 @@ extension GroupCoordinator {
                     partition: partition, topicName: topic.name, offset: 0,
                     committedAt: context.wallClock))
         }
-        let growth = starts.reduce(0) { $0 + $1.footprint }
-        guard context.allows(growth, to: group, mayOverdraw: true) else { return }
+        let growth = starts.reduce(0) { $0 + $1.footprint + group.excessBytes }
+        guard (try? checkOffsetCount(of: group, adding: starts)) != nil,
+            context.allows(growth, to: group, mayOverdraw: true)
+        else { return }
         for start in starts { store(start, of: group) }
         charge(group)
     }
@@ -157,6 +187,7 @@ extension GroupCoordinator {
     ) throws(Failure) -> GroupResponse {
         try checkGroupName(group)
         guard exists(group) else { throw .groupNotFound(group) }
+        try group.checkRepetitions(partitions.count, of: "offsets", else: .invalidRequest)
         var errors: [Failure?] = []
         for partition in partitions {
             let topic =
@@ -178,7 +209,6 @@ extension GroupCoordinator {
     }
 
     mutating func deleteGroup(_ group: String) throws(Failure) -> GroupResponse {
-        try checkGroupName(group)
         guard exists(group) else { throw .groupNotFound(group) }
         let count = consumers[group]?.members.count ?? classics[group]?.members.count ?? 0
         guard count == 0 else { throw .groupHasMembers(group, count: count) }
@@ -258,7 +288,7 @@ struct Committer {
 }
 
 extension ConsumerGroup {
-    /// Validates the committing member; returns `nil` for a non-member.
+    /// Validates the committing member; returns `nil` if it need not own the partitions.
     ///
     /// G4: stale commits are rejected. A member without a stream must send its current epoch. One with a stream may lag
     /// behind its events, so it may send any epoch since the stream opened, for partitions owned since that epoch.
@@ -279,6 +309,8 @@ extension ConsumerGroup {
                 "member '\(id)' is in epoch \(member.epoch), not \(request.epoch); retry with the current "
                     + "epoch for the partitions that it still owns")
         }
+        // G4: the epoch of such a member changes with each revocation, which fences its delayed commits.
+        if request.followsKafkaRules, streams[id] == nil, !member.isTemporarilyAbsent { return nil }
         return Committer(
             id: id, member: member, epoch: request.epoch,
             assignmentEpochs: streams[id]?.assignmentEpochs ?? [:])

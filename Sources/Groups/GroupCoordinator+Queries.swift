@@ -2,7 +2,9 @@ package import Essentials
 
 extension GroupCoordinator {
     /// Returns the group's committed offsets, sorted; empty for an unknown group.
-    package func offsets(of group: String) -> [CommittedOffset] { offsets[group]?.sorted ?? [] }
+    package func offsets(of group: String, includingNegative: Bool = false) -> [CommittedOffset] {
+        offsets[group]?.sorted.filter { includingNegative || $0.isPosition } ?? []
+    }
 
     package func describe(_ group: String) -> GroupDescription? {
         if let members = consumers[group] { return members.description(context.topics) }
@@ -105,7 +107,8 @@ extension ClassicGroup {
                 var description = member.description(
                     id, topics: areConsumers ? member.classicSubscription?.topics ?? [] : [],
                     assigned: partitions, target: partitions)
-                description.classicMetadata = member.protocols.first?.metadata ?? []
+                let chosen = member.protocols.first { $0.name == protocolInfo.protocolName }
+                description.classicMetadata = (chosen ?? member.protocols.first)?.metadata ?? []
                 description.classicAssignment = member.classicAssignment
                 return description
             })

@@ -23,6 +23,8 @@ extension GroupCoordinator {
             case .phase(let group):
                 classics[group]?.phaseTimedOut(&context)
                 groups.insert(group)
+            case .snapshot(let group):
+                writeSnapshot(of: group)
             case .retention:
                 removeExpired()
             }

@@ -18,10 +18,9 @@ extension GroupCoordinator {
     mutating func commit(
         _ request: OffsetCommitRequest, producerID: Int64, number: Int64
     ) throws(Failure) -> GroupResponse {
-        // T13: zombies are fenced by member epoch. Producers older than KIP-447 send no member id or epoch.
-        let isFenced = !request.member.isEmpty || request.epoch >= 0
         let group = request.group
-        let results = admit(try check(request, fencing: isFenced), to: group)
+        // T13: zombies are fenced by member epoch.
+        let results = admit(try check(request, isTransactional: true), to: group)
         defer { charge(group) }
         let known = pending[group]?[producerID].flatMap { $0.number == number ? $0.offsets : nil }
         let all = (known ?? []) + results.compactMap { try? $0.get() }

@@ -14,6 +14,7 @@ package struct GroupCoordinator: Sendable {
         var owner = Principal.anonymous
         var metadata: GroupMetadata?
         var members: [String: GroupMember] = [:]
+        var isSnapshotCurrent = false
     }
 
     var context: StepContext
@@ -76,7 +77,10 @@ package struct GroupCoordinator: Sendable {
             stored[group, default: StoredGroup()].members[id] = member
         case .memberRemoved(let group, let id):
             stored[group]?.members[id] = nil
+        case .snapshot(let group, _):
+            stored[group]?.isSnapshotCurrent = true
         }
+        if record.changesMembership { stored[record.group]?.isSnapshotCurrent = false }
         // Drop deleted groups now: the log may hold far more of them than ever existed at once.
         let name = record.group
         if offsets[name]?.isEmpty == true { offsets[name] = nil }
@@ -111,6 +115,8 @@ package struct GroupCoordinator: Sendable {
             }
             finishStep(name)
         }
+        scheduleSnapshots(
+            of: stored.filter { $1.metadata != nil && !$1.isSnapshotCurrent }.map(\.key))
         stored = [:]
         return end()
     }
@@ -172,7 +178,9 @@ package struct GroupCoordinator: Sendable {
         case .topicsChanged(let topics, let changed):
             topicsChanged(topics, changed)
         case .settingsChanged(let settings):
+            let hadSnapshots = context.settings.storesKafkaRecords
             context.settings = settings
+            if !hadSnapshots { scheduleSnapshots(of: Array(consumers.keys) + classics.keys) }
         case .tick:
             tick()
         }
@@ -185,6 +193,7 @@ package struct GroupCoordinator: Sendable {
     }
 
     private mutating func end() -> GroupOutput {
+        updateSnapshots()
         var last: String?
         for record in context.output.records where record.group != last {
             last = record.group

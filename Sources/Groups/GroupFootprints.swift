@@ -79,7 +79,11 @@ extension GroupCoordinator {
     func footprint(of group: String) -> Int {
         guard exists(group) else { return 0 }
         let members = consumers[group]?.footprint ?? classics[group]?.footprint ?? 0
-        return Footprint.group(group) + members + (offsets[group]?.footprint ?? 0)
+        let bytes = Footprint.group(group) + members + (offsets[group]?.footprint ?? 0)
+        guard group.excessBytes > 0 else { return bytes }
+        // The key of each record has the name, and one step may write them all.
+        let memberCount = consumers[group]?.members.count ?? classics[group]?.members.count ?? 0
+        return bytes + group.excessBytes * (memberCount + (offsets[group]?.count ?? 0))
     }
 
     mutating func charge(_ group: String) {

@@ -50,11 +50,27 @@ package enum GroupInput: Sendable {
 package struct ClientIdentity: Equatable, Sendable {
     /// Truncated to 200 characters.
     package let clientID: String
+    /// The remote address with its port: `10.0.0.7:50312`, or `[::1]:50312`.
     package let host: String
 
     package init(clientID: String = "", host: String = "") {
         self.clientID = String(String.UnicodeScalarView(clientID.unicodeScalars.prefix(200)))
         self.host = host
+    }
+
+    /// The host as Java prints it, which Kafka's tools expect: `/10.0.0.7`, or `/0:0:0:0:0:0:0:1`.
+    package var kafkaHost: String {
+        guard let port = host.lastIndex(of: ":") else { return host }
+        let address: String = host[..<port].filter { $0 != "[" && $0 != "]" }
+        // This includes IPv4-mapped IPv6 addresses.
+        if address.contains("." as Character), let last = address.split(separator: ":").last {
+            return "/\(last)"
+        }
+        let fields = address.split(separator: ":", omittingEmptySubsequences: false)
+        guard let gap = fields.firstIndex(of: "") else { return "/\(address)" }
+        var full = fields.filter { !$0.isEmpty }
+        full.insert(contentsOf: repeatElement("0", count: max(0, 8 - full.count)), at: gap)
+        return "/" + full.joined(separator: ":")
     }
 }
 
@@ -212,15 +228,20 @@ package struct OffsetCommitRequest: Equatable, Sendable {
     /// The member epoch or classic generation; negative for a non-member.
     package var epoch: Int32
     package var entries: [Entry]
+    /// Whether to accept what only Kafka's protocol allows.
+    ///
+    /// That is the empty group id, negative offsets, and partitions that the member does not own.
+    package var followsKafkaRules: Bool
 
     package init(
         group: String, member: String = "", instance: String? = nil, epoch: Int32 = -1,
-        entries: [Entry]
+        entries: [Entry], followsKafkaRules: Bool = false
     ) {
         self.group = group
         self.member = member
         self.instance = instance
         self.epoch = epoch
         self.entries = entries
+        self.followsKafkaRules = followsKafkaRules
     }
 }

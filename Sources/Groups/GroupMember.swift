@@ -28,7 +28,7 @@ package struct GroupMember: Equatable, Sendable {
     package var assignor = ""
     package var clientAssignors: [String] = []
 
-    /// The member epoch, bumped whenever the member is assigned partitions.
+    /// The member epoch, bumped whenever the member is assigned partitions or, without a stream, has revoked some.
     ///
     /// A member that sends its current epoch has seen all its assignments, so its owned partitions can be trusted. In a
     /// classic group this is the generation.

@@ -10,6 +10,7 @@ struct GroupOffsets: Sendable {
     private var offsetBytes = 0
 
     var footprint: Int { offsetBytes + byTopic.count * Footprint.topicOfOffsets }
+    var count: Int { byTopic.values.reduce(0) { $0 + $1.count } }
     var isEmpty: Bool { byTopic.isEmpty }
     var topics: Dictionary<TopicID, [Int32: CommittedOffset]>.Keys { byTopic.keys }
 

@@ -7,6 +7,7 @@ import SwiftProtobuf
 /// The key prefixes; those from 100 up avoid the range that Kafka uses.
 private enum KeyKind {
     static let offset: Int16 = 1
+    static let snapshot: Int16 = 2
     static let group: Int16 = 100
     static let member: Int16 = 101
     static let pending: Int16 = 103
@@ -37,6 +38,10 @@ extension GroupRecord {
             key.write(group)
             key.write(producerID)
             return StoredRecord(key: key.bytes, value: offsets?.wire.storedBytes)
+        case .snapshot(let group, let value):
+            key.write(KeyKind.snapshot)
+            key.write(group)
+            return StoredRecord(key: key.bytes, value: value)
         case .group(let group, let head):
             key.write(KeyKind.group)
             key.write(group)
@@ -83,6 +88,8 @@ extension GroupRecord {
                 try encoded.value.map { value throws(Failure) in
                     try PendingOffsets(try WirePendingOffsetsValue(storedBytes: value))
                 })
+        case KeyKind.snapshot:
+            record = .snapshot(group: try key.readString(), encoded.value)
         case KeyKind.group:
             let group = try key.readString()
             if let value = encoded.value {
@@ -138,7 +145,7 @@ extension CommittedOffset {
         let leaderEpoch = LeaderEpoch(try value.readInt32())
         let metadata = try value.readString()
         let committedAt = try value.readInt64()
-        guard value.isAtEnd, offset >= 0, leaderEpoch >= .none else {
+        guard value.isAtEnd, leaderEpoch >= .none else {
             throw Failure(.corruptMessage, "a committed offset is malformed")
         }
         self.init(
@@ -169,7 +176,7 @@ extension PendingOffsets {
     fileprivate init(_ wire: WirePendingOffsetsValue) throws(Failure) {
         let offsets = try wire.offsets.map { stored throws(Failure) in
             // The strings must fit the offset record that the commit will write.
-            guard let topic = TopicID(bytes: stored.topicID), stored.offset >= 0,
+            guard let topic = TopicID(bytes: stored.topicID),
                 max(stored.topic.utf8.count, stored.metadata.utf8.count) <= Int(Int16.max)
             else { throw Failure(.corruptMessage, "a transactional offset is malformed") }
             return CommittedOffset(

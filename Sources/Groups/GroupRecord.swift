@@ -24,6 +24,9 @@ package struct CommittedOffset: Equatable, Sendable {
         self.metadata = metadata
         self.committedAt = committedAt
     }
+
+    /// False for the negative offsets with which Kafka clients reset a group; only they read such offsets back.
+    var isPosition: Bool { offset >= 0 }
 }
 
 /// A record of `__consumer_offsets`; the latest value of each key wins.
@@ -36,12 +39,14 @@ package enum GroupRecord: Equatable, Sendable {
     case groupRemoved(String)
     case member(group: String, id: String, GroupMember)
     case memberRemoved(group: String, id: String)
+    /// The group and its members as Kafka's GroupMetadataValue, for monitoring tools; `nil` once the group is removed.
+    case snapshot(group: String, [UInt8]?)
 
     var group: String {
         switch self {
         case .offset(let group, _), .offsetRemoved(let group, _, _), .pending(let group, _, _),
             .group(let group, _), .groupRemoved(let group), .member(let group, _, _),
-            .memberRemoved(let group, _):
+            .memberRemoved(let group, _), .snapshot(let group, _):
             group
         }
     }

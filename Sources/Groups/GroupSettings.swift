@@ -19,6 +19,8 @@ package struct GroupSettings: Equatable, Sendable {
     package var retentionCheckInterval = Duration.seconds(600)
     /// The maximum size of an offset's metadata (`offset.metadata.max.bytes`).
     package var maxMetadataBytes = 4_096
+    /// Whether the metadata level allows negative offsets and group snapshots in the log.
+    package var storesKafkaRecords = false
 
     #if DEBUG
         package var brokenRule: BrokenRule?

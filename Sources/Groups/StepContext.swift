@@ -39,6 +39,14 @@ struct StepContext: Sendable {
         }
     }
 
+    /// - Throws: `GROUP_MAX_SIZE_REACHED` if a group with this many members cannot take another.
+    func checkCapacity(of group: String, members: Int) throws(Failure) {
+        guard members < settings.maxGroupSize else {
+            throw .groupIsFull(group, limit: settings.maxGroupSize)
+        }
+        try group.checkRepetitions(members + 1, of: "members", else: .groupMaxSizeReached)
+    }
+
     /// Validates a requested session timeout.
     ///
     /// - Throws: `INVALID_SESSION_TIMEOUT`.
@@ -84,6 +92,8 @@ enum GroupDeadline: Hashable, Sendable {
     case assignment(group: String)
     /// The end of a classic group's current phase.
     case phase(group: String)
+    /// A deferred snapshot of the group.
+    case snapshot(group: String)
     /// The next check for expired offsets.
     case retention
 }

@@ -76,8 +76,12 @@ struct KafkaAPITable: Sendable {
         add(Kafka.ListConfigResources.self, 0...1, KafkaAdmin.listConfigResources)
         add(Kafka.DescribeTopicPartitions.self, 0...0, KafkaAdmin.describeTopicPartitions)
         add(Kafka.ShareGroupHeartbeat.self, 1...1, KafkaShareGroups.shareGroupHeartbeat)
+        add(Kafka.ShareGroupDescribe.self, 1...1, KafkaShareGroupAdmin.shareGroupDescribe)
         add(Kafka.ShareFetch.self, 1...2, KafkaShareGroups.shareFetch)
         add(Kafka.ShareAcknowledge.self, 1...2, KafkaShareGroups.shareAcknowledge)
+        add(Kafka.DescribeShareGroupOffsets.self, 0...1, KafkaShareGroupAdmin.describeOffsets)
+        add(Kafka.AlterShareGroupOffsets.self, 0...0, KafkaShareGroupAdmin.alterOffsets)
+        add(Kafka.DeleteShareGroupOffsets.self, 0...0, KafkaShareGroupAdmin.deleteOffsets)
     }
 
     /// Adds an API whose handler runs on an event loop, and responds through its `KafkaCall`.

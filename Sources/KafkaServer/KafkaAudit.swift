@@ -270,6 +270,30 @@ extension Kafka.OffsetDelete: AuditedAPI {
     }
 }
 
+extension Kafka.AlterShareGroupOffsets: AuditedAPI {
+    static func record(_ request: Request, _ response: Response?, in audit: ChangeAudit) {
+        let errors = errorsByName(response?.topics) { ($0.name, $0.partitions.map(\.error)) }
+        for topic in request.topics where !topic.partitions.isEmpty {
+            let starts = topic.partitions.map { "partition \($0.partition) to \($0.startOffset)" }
+            audit.record(
+                ChangeAudit.group(request.groupID),
+                "\(ChangeAudit.topic(topic.name)) \(starts.joined(separator: ", "))",
+                errors: errors.codes(topic.name, topLevel: response?.error))
+        }
+    }
+}
+
+extension Kafka.DeleteShareGroupOffsets: AuditedAPI {
+    static func record(_ request: Request, _ response: Response?, in audit: ChangeAudit) {
+        let errors = errorsByName(response?.topics) { ($0.name, [$0.error]) }
+        for topic in request.topics {
+            audit.record(
+                ChangeAudit.group(request.groupID), ChangeAudit.topic(topic.name),
+                errors: errors.codes(topic.name, topLevel: response?.error))
+        }
+    }
+}
+
 // MARK: ACLs and users
 
 /// Records the addition or deletion of an ACL, in the format of `AccessChange`.

@@ -1,5 +1,5 @@
-import Access
 import BrokerServices
+import Coordination
 import Essentials
 import KafkaWire
 import Metadata
@@ -26,9 +26,16 @@ struct KafkaProduce: Sendable {
             let failure = Failure(.invalidRequiredAcks, "acks can be 0, 1 or all")
             return respond(request, call) { _ in .failure(failure) }
         }
-        // X4: the id is authorized for each partition, so bound its length. An overlong id stays invalid.
+        do throws(Failure) {
+            // X4: the id is authorized and verified for each partition.
+            try request.transactionalID?.checkRepetitions(
+                request.topics.reduce(0) { $0 + $1.partitions.count }, of: "partitions",
+                else: .invalidRequest)
+        } catch {
+            return respond(request, call) { _ in .failure(error) }
+        }
         let options = AppendOptions(
-            transactionalID: request.transactionalID?.truncated, addsPartition: call.version >= 12)
+            transactionalID: request.transactionalID, addsPartition: call.version >= 12)
         let requests = request.topics.flatMap { topic in
             topic.partitions.map { partition in
                 ProduceRequest(

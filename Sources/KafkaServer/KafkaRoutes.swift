@@ -33,6 +33,9 @@ package struct KafkaRoutes: Sendable {
         let metadata = services.metadata.metadata
         let admin = KafkaAdmin(services: services, spread: spread, configuration: configuration)
         let topics = KafkaTopicCreation(metadata: metadata, admin: admin)
+        let shareGroups = KafkaShareGroups(service: services.shareGroups, groups: services.groups)
+        let shareAdmin = KafkaShareGroupAdmin(
+            consumers: shareGroups, partitions: services.partitions)
         self.init(handlers: [
             admin, topics,
             KafkaMetadata(
@@ -42,9 +45,11 @@ package struct KafkaRoutes: Sendable {
             KafkaFetch.Handler(partitions: services.partitions),
             KafkaListOffsets(partitions: services.partitions),
             KafkaFindCoordinator(groups: services.groups, transactions: services.transactions),
-            KafkaGroups(groups: services.groups, transactions: services.transactions),
+            KafkaGroups(
+                groups: services.groups, transactions: services.transactions,
+                shareGroups: shareAdmin),
             KafkaTransactions(transactions: services.transactions, partitions: services.partitions),
-            KafkaShareGroups(service: services.shareGroups),
+            shareGroups, shareAdmin,
             KafkaAuthentication.Handler(),
             KafkaApiVersions(image: { metadata.current }),
         ])

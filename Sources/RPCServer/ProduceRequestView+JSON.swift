@@ -37,7 +37,7 @@ extension ProduceRequestView {
         case "partition": partition = try reader.integer("partition")
         case "acks": acks = Acknowledgement(try Self.acks(&reader))
         case "timeoutMs": timeoutMilliseconds = try reader.integer("timeoutMs")
-        case "transactionalId": transactionalID = Self.name(try reader.string(name))
+        case "transactionalId": transactionalID = try Self.transactionalID(reader.string(name))
         case "producerId": producerID = try reader.integer(name)
         case "producerEpoch": producerEpoch = try reader.integer(name)
         case "expectedEndOffset": expectedEnd = try reader.integer(name)

@@ -63,8 +63,8 @@ struct ProduceRequestView: Sendable {
         case (4, .varint(let value)):
             timeoutMilliseconds = Int32(truncatingIfNeeded: value)
         case (6, .bytes(let bytes)):
-            guard bytes.isUTF8 else { return false }
-            transactionalID = Self.name(bytes)
+            guard bytes.isUTF8, let id = try? Self.transactionalID(bytes) else { return false }
+            transactionalID = id
         case (7, .varint(let value)):
             producerID = Int64(bitPattern: value)
         case (8, .varint(let value)):
@@ -102,6 +102,18 @@ struct ProduceRequestView: Sendable {
     /// Decodes a name, truncating an overlong one to a length that is still invalid but cheap to look up (X3).
     static func name(_ bytes: ByteBuffer) -> String {
         bytes.getString(at: bytes.readerIndex, length: min(bytes.readableBytes, 256)) ?? ""
+    }
+
+    /// Decodes a transactional id, within the limits for all strings of a request (X3).
+    static func transactionalID(_ bytes: ByteBuffer) throws(Failure) -> String {
+        guard bytes.readableBytes <= RequestCost.maxStringBytes else {
+            throw Failure(.invalidRequest, "\(RequestCost.Refusal.stringTooLong)")
+        }
+        let id = String(buffer: bytes)
+        guard id.isCheapToCompare else {
+            throw Failure(.invalidRequest, "\(RequestCost.Refusal.tooManyCombiningMarks)")
+        }
+        return id
     }
 
     /// Counts one more record or header (X3: decoded lists are bounded).

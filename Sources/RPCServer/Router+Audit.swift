@@ -160,6 +160,12 @@ struct AuditedMethod: Sendable {
         }),
         "Queues/Configure": whole(WireConfigureQueueRequest.self) { ChangeAudit.group($0.group) },
         "Queues/Redeliver": whole(WireRedeliverRequest.self) { ChangeAudit.group($0.group) },
+        "Queues/AlterOffsets": whole(WireAlterQueueOffsetsRequest.self) {
+            ChangeAudit.group($0.group)
+        },
+        "Queues/DeleteOffsets": whole(WireDeleteQueueOffsetsRequest.self) {
+            ChangeAudit.group($0.group)
+        },
         "Queues/Delete": whole(WireDeleteQueueRequest.self) { ChangeAudit.group($0.group) },
         "Transactions/Abort": whole(WireAbortTransactionRequest.self) {
             AccessResource.transactionalID($0.transactionalID).auditName

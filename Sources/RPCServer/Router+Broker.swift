@@ -35,6 +35,8 @@ extension Router {
         shareGroups.acknowledge.register(in: &self)
         shareGroups.configure.register(in: &self)
         shareGroups.redeliver.register(in: &self)
+        shareGroups.alterOffsets.register(in: &self)
+        shareGroups.deleteOffsets.register(in: &self)
         shareGroups.describe.register(in: &self)
         shareGroups.delete.register(in: &self)
         serve(MethodPath.queues + "List") { call in

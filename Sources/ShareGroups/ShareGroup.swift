@@ -47,7 +47,8 @@ package struct ShareGroup: Sendable {
     private var toAdvance: Set<TopicPartition> = []
     /// The partitions with reads completed since the last `finishStep`.
     private var justRead: Set<TopicPartition> = []
-    private var pendingReads: Set<ReadKey> = []
+    /// The offset of each read in flight.
+    private var pendingReads: [ReadKey: Offset] = [:]
     private var readFailures: [ReadKey: RepeatedFailure] = [:]
     /// When to check next whether retention has deleted the backlog of a full partition.
     private var probeAt = MonotonicTime.zero
@@ -77,6 +78,14 @@ package struct ShareGroup: Sendable {
     package var consumers: [String] {
         let holding = partitions.values.flatMap { $0.backlog.acquired.compactMap(\.consumer) }
         return Set(holding + waiting.map(\.request.consumer)).sorted()
+    }
+
+    /// - Throws: `NON_EMPTY_GROUP` if the group has consumers.
+    func checkEmpty() throws(Failure) {
+        guard consumers.isEmpty else {
+            throw Failure(
+                .nonEmptyGroup, "group '\(name)' has \(consumers.count) consumers; stop them first")
+        }
     }
 
     /// Returns why the group is blocked, sorted by partition (SG5).
@@ -130,7 +139,21 @@ package struct ShareGroup: Sendable {
         unfinishedCount -= summary?.unfinishedCount ?? 0
         recordBytes -= summary?.recordBytes ?? 0
         changed.remove(id)
+        // A read that waits at the end of the log must not delay a successor that starts earlier.
+        pendingReads[ReadKey(partition: id, kind: .ahead)] = nil
         return (key.header(nil), slots.map { key.page($0, nil) })
+    }
+
+    /// Replaces a share-partition with one that starts at `offset`.
+    ///
+    /// - Returns: the records to write before those of `takeRecords`. SG4: the first rewinds the stored partition to
+    ///   its start offset, so that no record is skipped if the coordinator fails while the pages are being removed.
+    mutating func restart(_ id: TopicPartition, at offset: Offset) -> [StoredRecord] {
+        defer { initializePartition(id, at: offset) }
+        guard let start = partitions[id]?.start else { return [] }
+        var rewound = SharePartition(next: start)
+        return rewound.takeRecords(ShareGroupRecord.Key(group: name, id: id), usesPages: false)
+            + remove(id).pages
     }
 
     mutating func takeRecords(usesPages: Bool) -> [StoredRecord] {
@@ -169,7 +192,8 @@ package struct ShareGroup: Sendable {
         at time: CoordinatorTime
     ) {
         let key = ReadKey(partition: read.partition, kind: read.kind)
-        pendingReads.remove(key)
+        // Expected race: the partition was restarted, and a read at its new offset is in flight.
+        if pendingReads[key] == read.offset { pendingReads[key] = nil }
         // A dead record may be waiting for this read, whatever its outcome, even while no consumer polls.
         if read.kind == .refetch { toAdvance.insert(read.partition) }
         let earlier = readFailures.removeValue(forKey: key)
@@ -330,7 +354,9 @@ package struct ShareGroup: Sendable {
         _ limits: ShareGroupLimits,
         _ output: inout ShareGroupOutput
     ) {
-        guard pendingReads.insert(ReadKey(partition: id, kind: kind)).inserted else { return }
+        let key = ReadKey(partition: id, kind: kind)
+        guard pendingReads[key] == nil else { return }
+        pendingReads[key] = offset
         output.reads.append(
             ShareGroupRead(
                 group: name, partition: id, kind: kind, offset: offset, maxBytes: readBytes(limits))

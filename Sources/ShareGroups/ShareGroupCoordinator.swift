@@ -18,7 +18,7 @@ package struct ShareGroupCoordinator: Sendable {
     private var activeGroups: Set<String> = []
     /// The groups with changes to persist; `records` is written before them.
     private var changed: Set<String> = []
-    private var records: [[StoredRecord]] = []
+    var records: [[StoredRecord]] = []
     private var limits = ShareGroupLimits()
     private var accounts: StateAccounts
     /// Empty after `finishLoading`.
@@ -242,11 +242,7 @@ package struct ShareGroupCoordinator: Sendable {
 
     package mutating func delete(_ group: String) throws(Failure) {
         var shareGroup = try shareGroup(group)
-        guard shareGroup.consumers.isEmpty else {
-            throw Failure(
-                .nonEmptyGroup,
-                "group '\(group)' has \(shareGroup.consumers.count) consumers; stop them first")
-        }
+        try shareGroup.checkEmpty()
         unfinishedCount -= shareGroup.unfinishedCount
         let removed = shareGroup.partitions.keys.sorted().map { shareGroup.remove($0) }
         records.append(removed.map(\.header) + [ShareGroupRecord.stored(nil, of: group)])
@@ -277,10 +273,10 @@ package struct ShareGroupCoordinator: Sendable {
     /// allows.
     ///
     /// - Throws: `GROUP_MAX_SIZE_REACHED` if the group or the partitions exceed the quota.
-    private mutating func createIfNeeded(
+    mutating func createIfNeeded(
         _ group: String, reading partitions: [TopicPartition], by caller: Principal?
     ) throws(Failure) {
-        try checkGroupName(group)
+        try checkShareGroupName(group)
         guard !partitions.contains(where: { groups[group]?.partitions[$0] != nil }) else { return }
         let (isNew, owner) = (groups[group] == nil, accounts.owner(of: group))
         try accounts.admit(
@@ -357,13 +353,7 @@ package struct ShareGroupCoordinator: Sendable {
     /// Removes the share-partitions of deleted topics.
     package mutating func removeTopics(where isDeleted: (TopicID) -> Bool) {
         for group in groups.keys.sorted() {
-            let gone = groups[group]?.partitions.keys.filter { isDeleted($0.topic) } ?? []
-            guard !gone.isEmpty else { continue }
-            for (header, pages) in change(
-                group, { shareGroup in gone.sorted().map { shareGroup.remove($0) } }) ?? []
-            {
-                records += ([header] + pages).map { [$0] }
-            }
+            removePartitions(of: group) { isDeleted($0.topic) }
         }
     }
 
@@ -378,7 +368,7 @@ package struct ShareGroupCoordinator: Sendable {
 
     /// - Returns: `nil` if there is no such group.
     @discardableResult
-    private mutating func change<Result>(
+    mutating func change<Result>(
         _ group: String, _ body: (inout ShareGroup) -> Result
     ) -> Result? {
         guard var shareGroup = groups.removeValue(forKey: group) else { return nil }

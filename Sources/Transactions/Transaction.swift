@@ -52,8 +52,10 @@ package struct Transaction: Equatable, Sendable {
     }
 
     /// The estimated memory of the participants, including while their markers are written.
-    var participantBytes: Int {
-        participants.reduce(0) { sum, participant in
+    ///
+    /// - Parameter id: the transactional id, of which each participant keeps a copy.
+    func participantBytes(id: String) -> Int {
+        participants.reduce(participants.count * id.excessBytes) { sum, participant in
             guard case .group(let name) = participant else { return sum + 128 }
             return sum + 128 + name.footprint
         }

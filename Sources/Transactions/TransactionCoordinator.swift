@@ -265,8 +265,15 @@ package struct TransactionCoordinator: Sendable {
                 "a transaction may have at most \(Self.maxParticipants) partitions and groups; split it"
             )
         }
+        // X4: the transaction's record, which each new participant rewrites, has the names of all its groups.
+        for case .group(let name) in participants {
+            let count = transaction.participants.count {
+                if case .group = $0 { true } else { false }
+            }
+            try name.checkRepetitions(count, of: "groups in a transaction", else: .invalidRequest)
+        }
         try participantAccounts.admit(
-            transaction.participantBytes - known.participantBytes, to: id,
+            transaction.participantBytes(id: id) - known.participantBytes(id: id), to: id,
             by: accounts.owner(of: id), else: .throttlingQuotaExceeded)
         return store(transaction, of: id)
     }
@@ -386,7 +393,7 @@ package struct TransactionCoordinator: Sendable {
 
     private mutating func charge(_ id: String) {
         accounts.charge(transactions[id] == nil ? 0 : Self.footprint(ofID: id), for: id)
-        participantAccounts.charge(transactions[id]?.participantBytes ?? 0, for: id)
+        participantAccounts.charge(transactions[id]?.participantBytes(id: id) ?? 0, for: id)
     }
 
     /// Sets the deadline or emits the markers that the transaction's phase requires.

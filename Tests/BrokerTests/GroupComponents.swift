@@ -69,11 +69,16 @@ final class GroupComponents: Sendable {
 
     /// The Kafka APIs that work without a controller.
     var kafkaRoutes: KafkaRoutes {
-        KafkaRoutes(handlers: [
+        let service = ShareGroupService(
+            coordinators: coordinators.shareGroups, peers: peers, authorizer: security.authorizer)
+        let shareGroups = KafkaShareGroupAdmin(
+            consumers: KafkaShareGroups(service: service, groups: groups), partitions: partitions)
+        return KafkaRoutes(handlers: [
             KafkaProduce(partitions: partitions), KafkaFetch.Handler(partitions: partitions),
             KafkaListOffsets(partitions: partitions),
             KafkaFindCoordinator(groups: groups, transactions: transactions),
-            KafkaGroups(groups: groups, transactions: transactions), KafkaApiVersions(),
+            KafkaGroups(groups: groups, transactions: transactions, shareGroups: shareGroups),
+            KafkaApiVersions(),
         ])
     }
 

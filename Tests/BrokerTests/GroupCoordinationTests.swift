@@ -69,7 +69,7 @@ struct GroupCoordinationTests {
             #expect(try await clients[0].commit(1, of: "t", for: "g").error == "")
             await #expect(throws: Failure.self) {
                 _ = try await clients[0].commit(
-                    1, of: "t", for: String(repeating: "g", count: 10_000))
+                    1, of: "t", for: String(repeating: "g", count: 32_768))
             }
         }
     }

@@ -47,6 +47,7 @@ import Testing
         .offsetRemoved(group: "readers", topicName: "a", partition: 3),
         .group("readers", head), .group("readers", GroupMetadata()), .groupRemoved("readers"),
         .member(group: "readers", id: "one", member), .memberRemoved(group: "readers", id: "one"),
+        .snapshot(group: "readers", [0, 2]), .snapshot(group: "readers", nil),
     ]
 
     @Test(arguments: records) func aRecordIsReadAsItWasWritten(record: GroupRecord) throws {
@@ -68,7 +69,7 @@ import Testing
     }
 
     @Test func unknownRecordTypesAreSkipped() throws {
-        #expect(try GroupRecord(StoredRecord(key: [0, 2, 0, 0], value: [])) == nil)
+        #expect(try GroupRecord(StoredRecord(key: [0, 3, 0, 0], value: [])) == nil)
     }
 
     @Test(arguments: records) func aTruncatedRecordIsCorrupt(record: GroupRecord) throws {

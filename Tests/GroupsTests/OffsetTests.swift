@@ -214,7 +214,7 @@ import Testing
         #expect(groups.committed == [:])
     }
 
-    @Test(arguments: ["", String(repeating: "x", count: 10_000), "two\nlines"])
+    @Test(arguments: ["", String(repeating: "x", count: 32_768), "two\nlines"])
     func invalidNamesAreRejected(name: String) throws {
         var groups = TestGroups(partitions: 1)
         let request = OffsetCommitRequest(group: name, entries: [])

@@ -8,7 +8,8 @@ import Testing
     /// kafka-python does not have them yet.
     private static let onlyOurs = [
         "UnregisterBroker", "ConsumerGroupHeartbeat", "ConsumerGroupDescribe",
-        "ShareGroupHeartbeat", "ShareFetch", "ShareAcknowledge",
+        "ShareGroupHeartbeat", "ShareFetch", "ShareAcknowledge", "ShareGroupDescribe",
+        "DescribeShareGroupOffsets", "AlterShareGroupOffsets", "DeleteShareGroupOffsets",
     ]
 
     @Test func everyVersionOfEveryAPIRoundTrips() {

@@ -75,6 +75,9 @@ extension GroupSettings {
         offsetsRetention = .seconds(settings.offsetsRetentionMinutes * 60)
         retentionCheckInterval = settings.offsetsRetentionCheckInterval
         maxMetadataBytes = settings.offsetMetadataMaxBytes
+        storesKafkaRecords =
+            image.features[MetadataFeatures.metadataVersion] ?? 0
+            >= MetadataFeatures.kafkaGroupRecords
         #if DEBUG
             brokenRule = PlantedBug.rule()
         #endif

@@ -96,6 +96,14 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
         metadata.current.topic(named: State.topic)?.partitions.map(\.leader) ?? []
     }
 
+    /// Whether the topic exists; the first request that is routed creates it.
+    package var hasTopic: Bool { metadata.current.topic(named: State.topic) != nil }
+
+    /// - Throws: `NOT_COORDINATOR` if another broker is known to be the coordinator.
+    package func checkNotElsewhere(_ name: String) throws(Failure) {
+        if hasTopic { _ = try search(for: name, mayBeElsewhere: false) }
+    }
+
     /// Calls `here` on the coordinator's event loop if this broker is the coordinator.
     ///
     /// Otherwise it calls `elsewhere` as `route` does or, without that, fails the call with `NOT_COORDINATOR`.

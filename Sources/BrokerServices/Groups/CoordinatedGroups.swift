@@ -36,6 +36,8 @@ package final class CoordinatedGroups: CoordinatedState {
 
     package func finishLoading() {
         apply(coordinator.finishLoading(now: log.time.now, wallClock: log.time.wallClock))
+        // Changes are not reported during loading.
+        settingsChanged()
     }
 
     // MARK: Steps

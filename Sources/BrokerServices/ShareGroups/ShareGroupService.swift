@@ -217,6 +217,37 @@ package struct ShareGroupService: Sendable {
         }
     }
 
+    package var alterOffsets: Method<WireAlterQueueOffsetsRequest, WireAlterQueueOffsetsResponse> {
+        method("AlterOffsets", needs: { ($0.group, .consume, $0.offsets.map(\.topic)) }) {
+            request, shareGroups, call throws(Failure) in
+            let image = image
+            var starts: [TopicPartition: Offset] = [:]
+            for wanted in request.offsets {
+                let id = try partition(wanted.partition, of: wanted.topic, in: image)
+                starts[id] = Offset(wanted.startOffset)
+            }
+            try shareGroups.change(call) { coordinator, _ throws(Failure) in
+                try coordinator.alterOffsets(starts, of: request.group, by: call.caller.principal)
+                return WireAlterQueueOffsetsResponse()
+            }
+        }
+    }
+
+    package var deleteOffsets: Method<WireDeleteQueueOffsetsRequest, WireDeleteQueueOffsetsResponse>
+    {
+        method("DeleteOffsets", needs: { ($0.group, .administer, $0.topics) }) {
+            request, shareGroups, call throws(Failure) in
+            let image = image
+            let topics = try request.topics.map { name throws(Failure) in
+                try partition(0, of: name, in: image).topic
+            }
+            try shareGroups.change(call) { coordinator, _ throws(Failure) in
+                try coordinator.deleteOffsets(in: Set(topics), of: request.group)
+                return WireDeleteQueueOffsetsResponse()
+            }
+        }
+    }
+
     package var describe: Method<WireDescribeQueueRequest, WireQueueDescription> {
         method("Describe", needs: { ($0.group, .describe, []) }) { request, shareGroups, call in
             shareGroups.log.respond(call) { () throws(Failure) in
@@ -253,6 +284,13 @@ package struct ShareGroupService: Sendable {
                 try coordinator.delete(request.group)
                 return WireDeleteQueueResponse()
             }
+        }
+    }
+
+    /// Responds with the groups that this broker coordinates, without their partitions and without authorization.
+    package func listLocal(_ call: ServiceCall<[WireQueueDescription]>) {
+        coordinators.readLocal(call) { shareGroups in
+            shareGroups.coordinator.groups.map { WireQueueDescription($1, named: $0) }
         }
     }
 

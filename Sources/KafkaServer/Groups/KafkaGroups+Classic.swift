@@ -1,5 +1,5 @@
-import Access
 import BrokerServices
+import Coordination
 import Essentials
 import Groups
 import KafkaWire
@@ -47,8 +47,11 @@ extension KafkaGroups {
 
     func leaveGroup(_ request: Kafka.LeaveGroup.Request, for call: KafkaCall<Kafka.LeaveGroup>) {
         typealias Response = Kafka.LeaveGroup.Response
-        // X4: the name is looked up for each member, so bound its length. An overlong name stays invalid.
-        let group = request.groupID.truncated
+        let group = request.groupID
+        // X4: the name is looked up for each member.
+        guard request.members.count <= group.maxRepetitions else {
+            return call.respond(Response(error: .invalidRequest))
+        }
         let isSingle = call.version < 3
         let singleMember = Kafka.LeaveGroup.Request.Member(memberID: request.memberID)
         let members = isSingle ? [singleMember] : request.members

@@ -74,25 +74,27 @@ extension KafkaGroups {
     func listGroups(_ request: Kafka.ListGroups.Request, for call: KafkaCall<Kafka.ListGroups>) {
         let states = Set(request.statesFilter.map { $0.lowercased() })
         let types = Set(request.typesFilter.map { $0.lowercased() })
-        groups.listLocal(
-            call.forService { (result: Result<[GroupService.LocalGroups], Failure>) in
-                do throws(Failure) {
-                    var all: [Kafka.ListGroups.Response.Group] = []
-                    for partition in try result.get() {
-                        all += try partition.summaries.get().map {
-                            Kafka.ListGroups.Response.Group($0)
-                        }
-                    }
-                    all.removeAll { !groups.isListed($0.groupID, for: call.caller) }
-                    call.respond(
-                        Kafka.ListGroups.Response(
-                            groups: all.filter { group in
-                                (states.isEmpty || states.contains(group.groupState.lowercased()))
-                                    && (types.isEmpty || types.contains(group.groupType))
-                            }))
-                } catch {
-                    call.respond(Kafka.ListGroups.Response(error: error.groupCode))
+        typealias Listed = Kafka.ListGroups.Response.Group
+        let whole: ServiceCall<[Listed]> = call.forService { result in
+            switch result {
+            case .success(let all):
+                let wanted = all.filter { group in
+                    (states.isEmpty || states.contains(group.groupState.lowercased()))
+                        && (types.isEmpty || types.contains(group.groupType))
+                        && groups.isListed(group.groupID, for: call.caller)
                 }
+                call.respond(Kafka.ListGroups.Response(groups: wanted))
+            case .failure(let error):
+                call.respond(Kafka.ListGroups.Response(error: error.groupCode))
+            }
+        }
+        groups.listLocal(
+            whole.step { (partitions: [GroupService.LocalGroups]) throws(Failure) in
+                var all: [Listed] = []
+                for partition in partitions {
+                    all += try partition.summaries.get().map { Listed($0) }
+                }
+                shareGroups.listLocal(whole.converting { [all] (shared: [Listed]) in all + shared })
             })
     }
 
@@ -109,7 +111,11 @@ extension KafkaGroups {
         }
         groups.serveAllLocally(.administer, names, parts) { index, partition, part in
             let name = names[index]
-            partition.perform(part) { .deleteGroup(name, $0) }
+            let deletion: ServiceCall<GroupResponse> = part.part { result in
+                guard result.groupError == .groupIDNotFound else { return part.complete(result) }
+                shareGroups.delete(name, part.converting { (_: Void) in .done })
+            }
+            partition.perform(deletion) { .deleteGroup(name, $0) }
         }
     }
 }
@@ -190,7 +196,7 @@ extension Kafka.DescribeGroups.Response.Group {
             members = group.members.map { member in
                 Member(
                     memberID: member.id, groupInstanceID: member.instance,
-                    clientID: member.client.clientID, clientHost: member.client.host,
+                    clientID: member.client.clientID, clientHost: member.client.kafkaHost,
                     memberMetadata: ByteBuffer(bytes: member.classicMetadata),
                     memberAssignment: ByteBuffer(bytes: member.classicAssignment))
             }
@@ -228,7 +234,7 @@ extension Kafka.ConsumerGroupDescribe.Response.Group.Member {
         self.init(
             memberID: member.id, instanceID: member.instance, rackID: member.rack,
             memberEpoch: member.epoch, clientID: member.client.clientID,
-            clientHost: member.client.host, subscribedTopicNames: member.topics,
+            clientHost: member.client.kafkaHost, subscribedTopicNames: member.topics,
             subscribedTopicRegex: member.topicPattern.isEmpty ? nil : member.topicPattern,
             assignment: Assignment(member.assigned, in: image),
             targetAssignment: Assignment(member.target, in: image),

@@ -31,7 +31,7 @@ extension KafkaGroups {
         let member = request.memberEpoch < 0 ? "" : request.memberID
         let commit = OffsetCommitRequest(
             group: request.groupID, member: member, instance: request.groupInstanceID,
-            epoch: request.memberEpoch, entries: entries)
+            epoch: request.memberEpoch, entries: entries, followsKafkaRules: true)
         perform(call, in: request.groupID, as: .consume) {
             .commit(commit, $0)
         } completion: { result in
@@ -90,7 +90,8 @@ extension KafkaGroups {
         transactions.commit(
             OffsetCommitRequest(
                 group: request.groupID, member: request.generationID < 0 ? "" : request.memberID,
-                instance: request.groupInstanceID, epoch: request.generationID, entries: entries),
+                instance: request.groupInstanceID, epoch: request.generationID, entries: entries,
+                followsKafkaRules: true),
             by: ProducerEpoch(id: request.producerID, epoch: request.producerEpoch),
             of: request.transactionalID, adds: call.version >= 5, serviceCall)
     }
@@ -167,7 +168,7 @@ extension KafkaGroups {
                     try coordinator.checkOffsetFetch(
                         of: group.groupID, member: member, epoch: group.memberEpoch)
                 }
-                let committed = coordinator.offsets(of: group.groupID)
+                let committed = coordinator.offsets(of: group.groupID, includingNegative: true)
                 try budget.admit(
                     committed.reduce(0) {
                         $0 + MemoryLayout<CommittedOffset>.stride + $1.metadata.utf8.count

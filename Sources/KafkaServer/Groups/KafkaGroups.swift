@@ -13,6 +13,8 @@ import NodeCore
 struct KafkaGroups: Sendable {
     let groups: GroupService
     let transactions: TransactionService
+    /// For the APIs that cover groups of all types.
+    let shareGroups: KafkaShareGroupAdmin
 
     var metadata: MetadataImage { groups.metadata.current }
 
@@ -79,7 +81,7 @@ extension MemberHeartbeat {
         instance = request.instanceID
         rack = request.rackID
         if request.rebalanceTimeoutMilliseconds >= 0 {
-            rebalanceTimeout = .milliseconds(request.rebalanceTimeoutMilliseconds)
+            rebalanceTimeout = .milliseconds(max(1, request.rebalanceTimeoutMilliseconds))
         }
         topics = request.subscribedTopicNames
         topicPattern = request.subscribedTopicRegex

@@ -4,6 +4,7 @@ import Coordination
 import DataProtos
 import Essentials
 import FoundationEssentials
+import Groups
 import HashTreeCollections
 import KafkaWire
 import Metadata
@@ -16,7 +17,9 @@ import SwiftProtobuf
 /// Each member is assigned all partitions of its topics. It fetches from their leaders, which forward to the
 /// coordinator.
 struct KafkaShareGroups: Sendable {
-    private struct Member: Sendable {
+    struct Member: Sendable {
+        var client = ClientIdentity()
+        var rack: String?
         var topics: [String] = []
         var epoch: Int32 = 0
         /// The partition count of each topic in the last assignment.
@@ -37,13 +40,19 @@ struct KafkaShareGroups: Sendable {
     }
 
     let service: ShareGroupService
+    let groups: GroupService
     private let members = KafkaShareMembers<Member> { member in
-        member.topics.reduce(48 * (member.assigned?.count ?? 0)) { $0 + $1.footprint }
+        let names = member.client.clientID.footprint + (member.rack?.footprint ?? 0)
+        return member.topics.reduce(names + 48 * (member.assigned?.count ?? 0)) {
+            $0 + $1.footprint
+        }
     }
     private let sessions = KafkaShareMembers<Session> { 32 * $0.partitions.capacity }
 
     /// The maximum number of topics per member, and of partitions per session.
-    private static let maxCount = 1_000
+    private static let maxCount = ShareGroupService.maxCount
+    /// A member without a heartbeat for this long no longer counts; Kafka's default.
+    private static let sessionTimeout = TimeAmount.seconds(45)
 
     func shareGroupHeartbeat(
         _ request: Kafka.ShareGroupHeartbeat.Request, for call: KafkaCall<Kafka.ShareGroupHeartbeat>
@@ -61,12 +70,17 @@ struct KafkaShareGroups: Sendable {
     ) throws(Failure) -> (String, String) {
         let (group, member) = (group ?? "", member ?? "")
         try service.authorize(GroupAccess(operation, group), of: caller)
-        try checkGroupName(group)
+        try checkShareGroupName(group)
         try checkMemberNames(member)
         return (group, member)
     }
 
     // MARK: Members
+
+    /// Returns the members that send their heartbeats to this broker, by id.
+    func activeMembers(of group: String, now: NIODeadline) -> [String: Member] {
+        members.members(of: group, since: now - Self.sessionTimeout)
+    }
 
     private func heartbeat(
         _ request: Kafka.ShareGroupHeartbeat.Request, for call: KafkaCall<Kafka.ShareGroupHeartbeat>
@@ -85,6 +99,8 @@ struct KafkaShareGroups: Sendable {
         }
         try service.authorize(
             GroupAccess(.participate, group, topics: topics ?? []), of: call.caller)
+        // Admin clients expect the members at the broker that FindCoordinator names. A member may leave anywhere.
+        if request.memberEpoch >= 0 { try groups.coordinators.checkNotElsewhere(group) }
         let (image, visibility) = (service.image, service.visibility(for: call.caller))
         return try members.update(.init(group: group, member: id), now: call.eventLoop.now) {
             known throws(Failure) in
@@ -95,6 +111,9 @@ struct KafkaShareGroups: Sendable {
             guard var member = known else {
                 throw Failure(.unknownMemberID, "this broker does not know the member; join again")
             }
+            (member.client, member.rack) = (
+                ClientIdentity(call.caller), request.rackID ?? member.rack
+            )
             member.topics = topics ?? member.topics
             // X7: a topic whose permission was revoked since the member subscribed leaves its assignment.
             let counts = Dictionary(

@@ -18,8 +18,15 @@ final class KafkaShareMembers<Value: Sendable>: Sendable {
     }
 
     private struct State {
-        var entries: [Key: Entry] = [:]
+        /// By group and member.
+        var entries: [String: [String: Entry]] = [:]
         var bytes = 0
+
+        mutating func set(_ entry: Entry?, for key: Key) {
+            bytes += (entry?.bytes ?? 0) - (entries[key.group]?[key.member]?.bytes ?? 0)
+            entries[key.group, default: [:]][key.member] = entry
+            if entries[key.group]?.isEmpty == true { entries[key.group] = nil }
+        }
     }
 
     // A lock, because a member may reconnect on another event loop.
@@ -34,22 +41,30 @@ final class KafkaShareMembers<Value: Sendable>: Sendable {
         self.footprint = footprint
     }
 
+    /// Returns the members of a group that have sent a request since `start`, by id.
+    func members(of group: String, since start: NIODeadline) -> [String: Value] {
+        state.withLock { $0.entries[group] ?? [:] }.compactMapValues {
+            $0.usedAt >= start ? $0.value : nil
+        }
+    }
+
     /// Calls `body` with the member's state; setting it to `nil` removes the member.
     func update<Result: Sendable>(
         _ key: Key, now: NIODeadline, _ body: (inout Value?) throws(Failure) -> Result
     ) throws(Failure) -> Result {
         try state.withLock { state throws(Failure) in
-            let old = state.entries[key]
-            var value = old?.value
+            var value = state.entries[key.group]?[key.member]?.value
             let result = try body(&value)
-            let new = value.map { Entry(value: $0, usedAt: now, bytes: 1_024 + footprint($0)) }
-            state.entries[key] = new
-            state.bytes += (new?.bytes ?? 0) - (old?.bytes ?? 0)
+            let base = 1_024 + key.group.utf8.count + key.member.utf8.count
+            state.set(
+                value.map { Entry(value: $0, usedAt: now, bytes: base + footprint($0)) }, for: key)
             guard state.bytes > Self.maxBytes else { return result }
-            for (key, entry) in state.entries.sorted(by: { $0.value.usedAt < $1.value.usedAt }) {
+            let all = state.entries.flatMap { group, members in
+                members.map { (key: Key(group: group, member: $0.key), usedAt: $0.value.usedAt) }
+            }
+            for (key, _) in all.sorted(by: { $0.usedAt < $1.usedAt }) {
                 guard state.bytes > Self.maxBytes / 10 * 9 else { break }
-                state.entries[key] = nil
-                state.bytes -= entry.bytes
+                state.set(nil, for: key)
             }
             return result
         }

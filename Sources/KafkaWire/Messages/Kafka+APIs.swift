@@ -57,7 +57,11 @@ extension Kafka {
         ListConfigResources.self,
         DescribeTopicPartitions.self,
         ShareGroupHeartbeat.self,
+        ShareGroupDescribe.self,
         ShareFetch.self,
         ShareAcknowledge.self,
+        DescribeShareGroupOffsets.self,
+        AlterShareGroupOffsets.self,
+        DeleteShareGroupOffsets.self,
     ]
 }

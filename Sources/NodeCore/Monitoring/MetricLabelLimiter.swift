@@ -16,7 +16,9 @@ package final class MetricLabelLimiter: Sendable {
     }
 
     package func label(of name: String) -> String {
-        names.withLock { names in
+        // X4: each sample repeats its labels, and a group id may have 32 kB.
+        guard name.utf8.count <= 1_024 else { return Self.others }
+        return names.withLock { names in
             if names.contains(name) { return name }
             guard names.count < limit else { return Self.others }
             names.insert(name)

@@ -38,7 +38,7 @@ enum MethodAccess: Sendable {
         add("Queues", .fetch, "Acquire")
         add(
             "Queues", .requests, "Acknowledge", "Configure", "Redeliver", "Describe", "List",
-            "Delete")
+            "Delete", "AlterOffsets", "DeleteOffsets")
         add(
             "Admin", .requests, "DeleteRecords", "DescribeNode", "DescribeHealth",
             "DescribeLogDirs", "AlterReplicaLogDirs", "UseStrayLog", "DeleteStrayLogs")

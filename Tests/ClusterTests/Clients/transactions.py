@@ -1,13 +1,19 @@
 """Tests transactions and share groups with unmodified Kafka clients: transactions.py BOOTSTRAP"""
 
 import asyncio
+import socket
 import sys
 import time
+from pathlib import Path
 
 import aiokafka
 import confluent_kafka as rd
 import kafka
 from confluent_kafka import admin as rd_admin
+
+sys.dont_write_bytecode = True
+sys.path.append(str(Path(__file__).parents[1] / "Security"))
+import contract
 
 BOOTSTRAP = sys.argv[1]
 COMMON = {"bootstrap.servers": BOOTSTRAP}
@@ -103,6 +109,46 @@ def kafka_python_and_aiokafka_commit_and_abort():
     assert committed_values("others", 2) == ["kafka-python", "aiokafka"]
 
 
+def long_ids_work():
+    create("long")
+    producer = rd.Producer(COMMON | {"transactional.id": "t" * 2_000})
+    consumer = rd.Consumer(COMMON | {"group.id": "g" * 2_000})
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    producer.produce("long", "value", partition=0)
+    producer.send_offsets_to_transaction([rd.TopicPartition("long", 0, 1)], consumer.consumer_group_metadata(), 60)
+    producer.commit_transaction(60)
+    assert consumer.committed([rd.TopicPartition("long", 0)], 60)[0].offset == 1
+    consumer.close()
+
+
+def ask_coordinator(api, version, group, **values):
+    """Sends a request about partition 0 of `jobs`, which no Python client can. Returns errors, numbers and bytes."""
+    for broker in ADMIN.list_topics(timeout=60).brokers.values():
+        with socket.create_connection((broker.host, broker.port)) as connection:
+            numbers, data = contract.KAFKA[api].ask(
+                connection, version, groupID=group, groupIDs=group, name="jobs", **values)
+        errors = {value for kind, value in numbers if kind == "error"} - {0}
+        if errors != {rd.KafkaError.NOT_COORDINATOR}:
+            return errors, dict(numbers), data
+
+
+def a_share_group_is_reset_and_deleted():
+    def position():
+        numbers = ask_coordinator("DescribeShareGroupOffsets", 1, "idle")[1]
+        return numbers["startOffset"], numbers["lag"]
+
+    assert not ask_coordinator("AlterShareGroupOffsets", 0, "idle", startOffset=1)[0]
+    assert position() == (1, 2)
+    admin = kafka.KafkaAdminClient(bootstrap_servers=BOOTSTRAP)
+    assert ("idle", "share") in [(group["group_id"], group["protocol_type"]) for group in admin.list_groups()]
+    admin.close()
+    assert not ask_coordinator("DeleteShareGroupOffsets", 0, "idle")[0]
+    assert position() == (-1, -1)
+    assert not ask_coordinator("DeleteGroups", 2, "idle")[0]
+    assert ask_coordinator("ShareGroupDescribe", 1, "idle")[0] == {rd.KafkaError.GROUP_ID_NOT_FOUND}
+
+
 def librdkafka_works_on_a_queue():
     create("jobs")
     setting = rd_admin.ConfigEntry(
@@ -123,6 +169,9 @@ def librdkafka_works_on_a_queue():
             verdict = {("0", 1): rd.AcknowledgeType.RELEASE, ("1", 1): rd.AcknowledgeType.REJECT}.get(seen[-1])
             worker.acknowledge(record, verdict or rd.AcknowledgeType.ACCEPT)
     worker.commit_sync()
+    described = ask_coordinator("ShareGroupDescribe", 1, "workers")[2]
+    assert all(text in described for text in (b"Stable", b"rdkafka", b"jobs")), described
+    assert ask_coordinator("AlterShareGroupOffsets", 0, "workers")[0] == {rd.KafkaError.NON_EMPTY_GROUP}
     worker.close()
     assert sorted(seen) == [("0", 1), ("0", 2), *((str(number), 1) for number in range(1, 6))], seen
 
@@ -130,6 +179,8 @@ def librdkafka_works_on_a_queue():
 librdkafka_transforms_exactly_once()
 librdkafka_fences_a_zombie()
 kafka_python_and_aiokafka_commit_and_abort()
+long_ids_work()
 if hasattr(rd, "ShareConsumer"):
     librdkafka_works_on_a_queue()
+    a_share_group_is_reset_and_deleted()
 print("all is well")

@@ -87,11 +87,12 @@ extension SimulatedClient {
                 let attempt = simulation.checker.tries(toCommit: offset, key(partition))
                 return (partition, offset, attempt)
             })
-        let request = OffsetCommitRequest(
+        var request = OffsetCommitRequest(
             group: group, member: member, instance: instance, epoch: epoch,
             entries: entries.map { partition, offset in
                 OffsetCommitRequest.Entry(partition: partition, offset: Offset(offset))
             })
+        request.followsKafkaRules = if case .stream = kind { false } else { true }
         simulation.send(.call(call, .commit(request)), on: link)
     }
 

@@ -1,0 +1,93 @@
+import Coordination
+import Essentials
+
+/// Group snapshots: Kafka's GroupMetadata records, in which tools such as Burrow find a group's members.
+///
+/// As in Kafka, one is written when a rebalance completes and when the group becomes empty. Groups of all protocols
+/// have them. The coordinator restores its state from its own records, which have one member each.
+extension GroupCoordinator {
+    /// A group with a larger footprint has one snapshot for many changes.
+    private static let maxImmediateBytes = 128 << 10
+
+    /// Writes or schedules the snapshots of the groups that this step has changed.
+    mutating func updateSnapshots() {
+        guard context.settings.storesKafkaRecords else { return }
+        let changed = Set(context.output.records.filter(\.changesMembership).map(\.group))
+        for group in changed.sorted() {
+            let bytes = consumers[group]?.footprint ?? classics[group]?.footprint ?? 0
+            if bytes <= Self.maxImmediateBytes {
+                writeSnapshot(of: group)
+            } else if !context.deadlines.contains(.snapshot(group: group)) {
+                // X4: a change of one member must not cost as much as the whole group. Wait a second per megabyte.
+                context.deadlines.set(
+                    .snapshot(group: group), to: context.now + .microseconds(bytes))
+            }
+        }
+    }
+
+    /// Schedules missing snapshots one after the other, so that no step writes them all.
+    mutating func scheduleSnapshots(of groups: [String]) {
+        guard context.settings.storesKafkaRecords else { return }
+        for (index, group) in groups.sorted().enumerated() {
+            context.deadlines.set(.snapshot(group: group), to: context.now + .milliseconds(index))
+        }
+    }
+
+    /// Writes the group's snapshot or its tombstone; a rebalancing group has another change ahead, and is skipped.
+    mutating func writeSnapshot(of name: String) {
+        context.deadlines.cancel(.snapshot(group: name))
+        guard let state = (consumers[name]?.summary ?? classics[name]?.summary)?.state else {
+            return context.output.records.append(.snapshot(group: name, nil))
+        }
+        // A group without a generation is removed without a record, which would leave its snapshot behind.
+        guard state == .stable || state == .empty, let group = describe(name), group.epoch > 0
+        else { return }
+        let members = consumers[name]?.members ?? classics[name]?.members ?? [:]
+        let classic = classics[name]?.protocolInfo
+        // Version 3 adds only the instance id, and older tools cannot read it.
+        let version: Int16 = group.members.contains { $0.instance != nil } ? 3 : 2
+        var value = KafkaFieldWriter()
+        value.write(version)
+        value.write(nullable: classic?.protocolType ?? ConsumerProtocol.type)
+        value.write(group.epoch)
+        value.write(nullable: members.isEmpty ? nil : group.assignor)
+        value.write(nullable: members.isEmpty ? nil : classic?.leader)
+        value.write(context.wallClock)
+        value.writeCount(group.members.count)
+        for member in group.members {
+            value.write(member.id)
+            if version >= 3 { value.write(nullable: member.instance) }
+            value.write(member.client.clientID)
+            value.write(nullable: member.client.kafkaHost)
+            for timeout in [
+                members[member.id]?.rebalanceTimeout, members[member.id]?.sessionTimeout,
+            ] {
+                value.write(Int32(clamping: timeout?.milliseconds ?? -1))
+            }
+            for bytes in [member.classicMetadata, member.classicAssignment] {
+                value.writeCount(bytes.count)
+                value.bytes += bytes
+            }
+        }
+        context.output.records.append(.snapshot(group: name, value.bytes))
+    }
+}
+
+extension GroupRecord {
+    /// Whether the record makes the group's snapshot stale.
+    var changesMembership: Bool {
+        switch self {
+        case .group, .groupRemoved, .member, .memberRemoved: true
+        case .offset, .offsetRemoved, .pending, .snapshot: false
+        }
+    }
+}
+
+extension KafkaFieldWriter {
+    /// Writes a string or null, truncating a string that exceeds the format's limit.
+    fileprivate mutating func write(nullable text: String?) {
+        guard let start = text?.utf8.prefix(Int(Int16.max)) else { return write(Int16(-1)) }
+        write(Int16(start.count))
+        bytes += start
+    }
+}
