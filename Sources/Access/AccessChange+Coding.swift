@@ -22,12 +22,13 @@ extension AccessChange {
                 wire.iterations == 0 && wire.storedKey.isEmpty ? nil : credential)
         case .roles(let wire)?: self = .roles(user: wire.user, wire.roles)
         case .quota(let wire)?:
-            guard wire.perSecond >= 0 else {
+            guard wire.perSecond >= 0, wire.fractionalLimit >= 0 else {
                 throw Failure(.invalidRequest, "a quota must be positive, or 0 to remove it")
             }
-            self = .quota(
-                QuotaKey(try QuotaKind(name: wire.name), user: wire.user, clientID: wire.clientID),
-                perSecond: wire.perSecond == 0 ? nil : wire.perSecond)
+            let key = QuotaKey(
+                try QuotaKind(name: wire.name), user: wire.user, clientID: wire.clientID,
+                ip: wire.ip)
+            self = .quota(key, perSecond: wire.limit == .integer(0) ? nil : wire.limit)
         case nil: throw Failure(.invalidRequest, "a change is empty or needs a later release")
         }
     }
@@ -52,12 +53,23 @@ extension AccessChange {
             wire.quota.user = key.user
             wire.quota.clientID = key.clientID
             wire.quota.name = key.kind.name
-            wire.quota.perSecond = limit ?? 0
+            wire.quota.ip = key.ip
+            switch limit {
+            case .integer(let value)?: wire.quota.perSecond = value
+            case .fractional(let value)?: wire.quota.fractionalLimit = value
+            case nil: break
+            }
         case .saltKey(let key):
             wire.credential.mechanism = Self.saltKeyMechanism
             wire.credential.serverKey = Data(key)
         }
         return wire
+    }
+}
+
+extension WireQuota {
+    package var limit: QuotaLimit {
+        fractionalLimit == 0 ? .integer(perSecond) : QuotaLimit(fractionalLimit)
     }
 }
 

@@ -5,7 +5,7 @@ package enum AccessChange: Equatable, Sendable {
     case rule(ACL, exists: Bool)
     case credential(user: String, ScramMechanism, ScramCredential?)
     case roles(user: String, [String])
-    case quota(QuotaKey, perSecond: Int64?)
+    case quota(QuotaKey, perSecond: QuotaLimit?)
     /// See `AccessImage.saltKey`; only the controller makes this change.
     case saltKey([UInt8])
 
@@ -42,10 +42,38 @@ package enum AccessChange: Equatable, Sendable {
                 throw Failure(.invalidRequest, "a user may have at most 32 roles")
             }
             for role in roles { try Self.check(role, "a role's name") }
-        case .quota(let key, _):
-            try Self.check(key.user + key.clientID, "the user or client id of a quota")
+        case .quota(let key, let limit):
+            try Self.check(key)
+            if let limit { try Self.check(limit, of: key.kind) }
         case .saltKey:
             throw Failure(.invalidRequest, "only the controller sets the salt key")
+        }
+    }
+
+    private static func check(_ key: QuotaKey) throws(Failure) {
+        let client = key.user + key.clientID
+        guard key.kind == .connections ? client.isEmpty : key.ip.isEmpty else {
+            throw Failure(
+                .invalidRequest,
+                "\(QuotaKind.connections.name) is for IP addresses, and all other quotas are for users and client ids"
+            )
+        }
+        guard key.kind == .connections else {
+            return try check(client, "the user or client id of a quota")
+        }
+        guard key.ip == "*" || IPAddress(key.ip) != nil else {
+            throw Failure(
+                .invalidRequest,
+                "'\(key.ip.truncated)' is not an IP address; for a host name, give its addresses")
+        }
+    }
+
+    private static func check(_ limit: QuotaLimit, of kind: QuotaKind) throws(Failure) {
+        guard limit.value > 0, limit.value.isFinite else {
+            throw Failure(.invalidRequest, "\(kind.name) must be a positive number, not \(limit)")
+        }
+        if case .fractional = limit, !kind.allowsFractions {
+            throw Failure(.invalidRequest, "\(kind.name) must be a 64-bit integer, not \(limit)")
         }
     }
 

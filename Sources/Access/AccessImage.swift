@@ -11,9 +11,11 @@ package struct AccessImage: Equatable, Sendable {
     /// The secret from which the salts of unknown users are derived; `nil` until the controller has stored one.
     package private(set) var saltKey: [UInt8]?
     package private(set) var roles = UserMap<[String]>()
-    /// Bytes or requests per second, by quota key without its user; no entry is empty.
-    private var quotas: TreeDictionary<QuotaKey, UserMap<Int64>> = [:]
+    /// The limits by quota key without its user; no entry is empty.
+    private var quotas: TreeDictionary<QuotaKey, UserMap<QuotaLimit>> = [:]
     private var quotaCount = 0
+    /// The spellings under which each address has a quota; no entry is empty.
+    private var addressSpellings: TreeDictionary<IPAddress, Set<String>> = [:]
 
     package init() {}
 
@@ -42,6 +44,10 @@ package struct AccessImage: Equatable, Sendable {
             limits[key.user] = limit
             quotaCount += limits.count
             quotas[key.of("")] = limits.isEmpty ? nil : limits
+            guard let address = IPAddress(key.ip) else { break }
+            var spellings = addressSpellings[address] ?? []
+            if limit == nil { spellings.remove(key.ip) } else { spellings.insert(key.ip) }
+            addressSpellings[address] = spellings.isEmpty ? nil : spellings
         case .saltKey(let key):
             saltKey = key
         }
@@ -82,10 +88,7 @@ package struct AccessImage: Equatable, Sendable {
             }
         }
         changes += roles.sorted.map { .roles(user: $0.user, $0.value) }
-        let limits = quotas.flatMap { key, limits in
-            limits.sorted.map { (key: key.of($0.user), value: $0.value) }
-        }
-        changes += limits.sorted { $0.key < $1.key }.map { .quota($0.key, perSecond: $0.value) }
+        changes += allQuotas.map { .quota($0.key, perSecond: $0.limit) }
         if let saltKey { changes.append(.saltKey(saltKey)) }
         return changes
     }
@@ -95,8 +98,24 @@ package struct AccessImage: Equatable, Sendable {
         ["User:" + user, "User:*"] + (roles[user] ?? []).map { "Role:" + $0 }
     }
 
+    /// All quotas, ordered by key, so that those of one entity are adjacent.
+    package var allQuotas: [(key: QuotaKey, limit: QuotaLimit)] {
+        quotas.flatMap { key, limits in
+            limits.sorted.map { (key: key.of($0.user), limit: $0.value) }
+        }.sorted { $0.key < $1.key }
+    }
+
+    /// The limit on new connections from an IP address: its own, or else the default.
+    func connectionQuota(of host: String) -> QuotaLimit? {
+        guard !quotas.isEmpty else { return nil }
+        let spelling = IPAddress(host).flatMap { addressSpellings[$0]?.min() }
+        return quotas[QuotaKey(.connections, ip: spelling ?? "*")]?[""]
+    }
+
     /// The most specific quota of that kind for a client, in Kafka's order (KIP-55).
-    func quota(_ kind: QuotaKind, for client: ClientName) -> (key: QuotaKey, perSecond: Int64)? {
+    package func quota(_ kind: QuotaKind, for client: ClientName) -> (
+        key: QuotaKey, perSecond: QuotaLimit
+    )? {
         guard !quotas.isEmpty else { return nil }
         for user in [client.user, "*", ""] {
             for id in client.id.isEmpty ? ["*", ""] : [client.id, "*", ""] {

@@ -15,10 +15,11 @@ package struct ClientName: Hashable, Sendable {
 package struct Throttle: Equatable, Sendable, CustomStringConvertible {
     package var wait: Duration
     package var quota: QuotaKey
-    package var perSecond: Int64
+    package var perSecond: QuotaLimit
 
     package var description: String {
-        "\(wait.milliseconds) ms for \(quota), which is \(perSecond) per second"
+        "\(wait.milliseconds) ms for \(quota), which is \(perSecond)"
+            + (quota.kind == .requestTime ? "%" : " per second")
     }
 }
 
@@ -36,7 +37,7 @@ package struct QuotaLedger: Sendable {
     /// A quota and the clients that share it.
     private struct Account: Hashable {
         var quota: QuotaKey
-        var perSecond: Int64
+        var perSecond: QuotaLimit
         var owner: ClientName
     }
 
@@ -44,28 +45,54 @@ package struct QuotaLedger: Sendable {
     package static let maxClients = 10_000
     private static let others = ClientName(user: "(others)", id: "")
     private static let burst = Duration.seconds(1)
+    /// As in Kafka, so that an application can create its topics at once.
+    private static let mutationBurst = Duration.seconds(11)
     private static let idleExpiry = Duration.seconds(60)
 
     package private(set) var totals: [ClientName: Totals] = [:]
     private var buckets: [Account: TokenBucket] = [:]
+    private var connectionBuckets: [String: TokenBucket] = [:]
     private var cleanups = TokenBucket()
 
     package init() {}
 
-    /// Counts bytes or requests.
+    /// Counts bytes, requests, partitions, or nanoseconds of request time.
     package mutating func charge(
         _ amount: Int, _ kind: QuotaKind, to client: ClientName, in image: AccessImage,
         now: MonotonicTime
     ) {
-        if cleanups.admit(oncePer: Self.idleExpiry, now: now) {
-            totals = totals.filter { now - $0.value.lastUse < Self.idleExpiry }
-            buckets = buckets.filter { $0.value.fullAt > now }
-        }
+        removeIdleClients(now: now)
         let name = totals.count < Self.maxClients || totals[client] != nil ? client : Self.others
         totals[name, default: Totals()].add(Int64(amount), kind, now: now)
         guard let account = account(kind, of: client, in: image) else { return }
-        let share = Duration.seconds(min(Double(amount) / Double(account.perSecond), 86_400))
-        buckets[account, default: TokenBucket()].take(share, now: now)
+        let ratio = Double(amount) / account.perSecond.value
+        // One percent is 10 ms per second. The cap keeps a pause of the process from being charged to a client.
+        let seconds = kind == .requestTime ? min(ratio / 1e7, 1) : min(ratio, 86_400)
+        buckets[account, default: TokenBucket()].take(.seconds(seconds), now: now)
+    }
+
+    /// Counts a new connection from an IP address, or returns `false` if it exceeds the address's quota.
+    package mutating func admitConnection(
+        from host: String, in image: AccessImage, now: MonotonicTime
+    ) -> Bool {
+        guard let limit = image.connectionQuota(of: host) else { return true }
+        removeIdleClients(now: now)
+        if connectionBuckets.count >= Self.maxClients {
+            // An address gains at most one burst by this, whereas a shared bucket would reject innocent ones.
+            connectionBuckets = [:]
+        }
+        var bucket = connectionBuckets[host] ?? TokenBucket()
+        guard bucket.debt(now: now) <= Self.burst else { return false }
+        bucket.take(.seconds(min(1 / limit.value, 1)), now: now)
+        connectionBuckets[host] = bucket
+        return true
+    }
+
+    private mutating func removeIdleClients(now: MonotonicTime) {
+        guard cleanups.admit(oncePer: Self.idleExpiry, now: now) else { return }
+        totals = totals.filter { now - $0.value.lastUse < Self.idleExpiry }
+        buckets = buckets.filter { $0.value.fullAt > now }
+        connectionBuckets = connectionBuckets.filter { $0.value.fullAt > now }
     }
 
     /// How long the client's next request has to wait; `nil` if it need not.
@@ -75,14 +102,17 @@ package struct QuotaLedger: Sendable {
         _ kind: QuotaKind, of client: ClientName, in image: AccessImage, now: MonotonicTime
     ) -> Throttle? {
         func throttle(_ kind: QuotaKind) -> Throttle? {
+            let burst = kind == .mutations ? Self.mutationBurst : Self.burst
             guard let account = account(kind, of: client, in: image),
-                let debt = buckets[account]?.debt(now: now), debt > Self.burst
+                let debt = buckets[account]?.debt(now: now), debt > burst
             else { return nil }
             return Throttle(
-                wait: debt - Self.burst, quota: account.quota, perSecond: account.perSecond)
+                wait: debt - burst, quota: account.quota, perSecond: account.perSecond)
         }
         guard !buckets.isEmpty else { return nil }
-        return [kind, .requests].compactMap(throttle).max { $0.wait < $1.wait }
+        // Changes to topics are checked one by one, after their request has waited for the other quotas.
+        if kind == .mutations { return throttle(kind) }
+        return [kind, .requests, .requestTime].compactMap(throttle).max { $0.wait < $1.wait }
     }
 
     private func account(
@@ -108,6 +138,7 @@ extension QuotaLedger.Totals {
         case .produce: producedBytes &+= amount
         case .fetch: fetchedBytes &+= amount
         case .requests: requests &+= amount
+        case .requestTime, .mutations, .connections: break
         }
     }
 }

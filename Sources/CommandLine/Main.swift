@@ -13,7 +13,7 @@ struct RootCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "millrace",
         abstract: "A Kafka-compatible distributed commit log.",
-        version: "millrace \(Release.version), for metadata.version "
+        version: "millrace \(Release.version), for millrace.metadata.version "
             + "\(MetadataFeatures.supported.lowerBound) to \(MetadataFeatures.supported.upperBound)",
         groupedSubcommands: [
             CommandGroup(

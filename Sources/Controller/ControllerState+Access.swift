@@ -1,6 +1,6 @@
 package import Access
 package import Essentials
-import Metadata
+package import Metadata
 
 extension ControllerState {
     private static let maxAccessChanges = 1_000
@@ -9,7 +9,7 @@ extension ControllerState {
     /// Changes users, ACLs and quotas atomically.
     ///
     /// - Parameter saltKey: random bytes, which become `AccessImage.saltKey` if there is none yet.
-    /// - Throws: the errors of `AccessChange.validate`; `UNSUPPORTED_VERSION` for a name that needs metadata level 7.
+    /// - Throws: the errors of `AccessChange.validate`; `UNSUPPORTED_VERSION` for a name or quota that needs metadata level 7.
     package func alterAccess(_ changes: [AccessChange], saltKey: [UInt8]? = nil) throws(Failure)
         -> ControllerResult<Void>
     {
@@ -19,7 +19,7 @@ extension ControllerState {
                 "a request may contain at most \(Self.maxAccessChanges) changes; split it")
         }
         for change in changes { try change.validate() }
-        var changes = changes
+        var changes = try image.storable(changes)
         if image.featureLevel < MetadataFeatures.bytewisePrincipals {
             try rejectEquivalentNames(in: changes)
         } else if let saltKey, image.access.saltKey == nil, !changes.isEmpty {
@@ -51,5 +51,30 @@ extension ControllerState {
             }
             access.apply(change)
         }
+    }
+}
+
+extension MetadataImage {
+    /// Returns the changes without the removals of quotas that this metadata level cannot store.
+    ///
+    /// Declarative tools remove every quota that they do not set.
+    /// - Throws: `UNSUPPORTED_VERSION` if a change sets such a quota.
+    package func storable(_ changes: [AccessChange]) throws(Failure) -> [AccessChange] {
+        var kept: [AccessChange] = []
+        for change in changes {
+            guard case .quota(let key, let limit) = change,
+                featureLevel < MetadataFeatures.level(storing: key.kind)
+            else {
+                kept.append(change)
+                continue
+            }
+            guard limit == nil else {
+                throw Failure(
+                    .unsupportedVersion,
+                    "\(key.kind.name) needs a higher metadata level; run `millrace cluster upgrade`"
+                )
+            }
+        }
+        return kept
     }
 }

@@ -218,7 +218,7 @@ extension ControllerState {
                 .unsupportedVersion,
                 "the cluster's metadata is at level \(image.featureLevel), and broker "
                     + "\(request.broker) supports no level below \(request.minFeatureLevel); "
-                    + "raise the cluster's \(MetadataFeatures.metadataVersion) first")
+                    + "raise the cluster's \(MetadataFeatures.publicName) first")
         }
         guard request.broker.rawValue >= 0, !options.controllers.contains(request.broker) else {
             throw Failure(

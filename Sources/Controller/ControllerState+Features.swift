@@ -3,7 +3,7 @@ package import Essentials
 import HashTreeCollections
 import Metadata
 
-/// The levels of `metadata.version` that nodes have reported as supported.
+/// The metadata levels that nodes have reported as supported.
 package struct ReportedLevels: Equatable, Sendable {
     /// Every voter of the quorum; `nil` for one that has not reported.
     package var voters: [NodeID: ClosedRange<Int32>?]
@@ -94,16 +94,16 @@ extension ControllerState {
         func fail(_ reason: String) -> Failure {
             Failure(.featureUpdateFailed, reason)
         }
-        let name = update.name
-        guard let own = MetadataFeatures.supportedLevels(of: name) else {
-            let names = MetadataFeatures.names
+        let name = MetadataFeatures.publicName(of: update.name)
+        guard let own = MetadataFeatures.supportedLevels(of: update.name) else {
+            let names = MetadataFeatures.names.map(MetadataFeatures.publicName(of:))
             let advice =
                 nearest(to: name, among: names).map { "did you mean '\($0)'?" }
                 ?? "there are: \(names.joined(separator: ", "))"
             throw fail("there is no feature '\(name)'; \(advice)")
         }
         let nodes = nodeLevels(reported)
-        let current = image.features[name] ?? 0
+        let current = image.features[update.name] ?? 0
         let level: Int32
         if let wanted = update.level {
             level = wanted

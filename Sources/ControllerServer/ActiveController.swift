@@ -65,7 +65,9 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
     let logger: Logger
     let log: () -> (any ProposalLog)?
     private let leaderAddress: () -> String?
-    package var committed = MetadataImage()
+    package var committed = MetadataImage() {
+        didSet { onCommitted?(committed) }
+    }
     /// The append time of the last committed batch, in milliseconds since 1970.
     var committedTimestamp: Int64 = -1
     /// For the timeline, since records name topics by id.
@@ -80,6 +82,8 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
     package var onActive: (() -> Void)?
     /// Called when the known quorum leader changes, also to none.
     package var onLeaderChange: (() -> Void)?
+    /// Called with each new committed image.
+    package var onCommitted: ((MetadataImage) -> Void)?
     /// Called with committed partition leader elections.
     package var onElections: (([Election]) -> Void)?
     /// Called with the committed image when its configs may have changed.
@@ -346,7 +350,7 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
         guard !hasFailed, level > 0, level < lowest else { return }
         let error = Failure(
             .unsupportedVersion,
-            "the cluster is at metadata.version \(level), and this release needs \(lowest) or higher; "
+            "the cluster is at millrace.metadata.version \(level), and this release needs \(lowest) or higher; "
                 + "start this node with release 0.9.0, run `millrace cluster upgrade`, and then upgrade again"
         )
         logger.critical("unsupported metadata level", metadata: ["error": "\(error)"])

@@ -19,6 +19,21 @@ struct KafkaAPITable: Sendable {
     /// All supported APIs, ordered by key.
     static let entries = KafkaAPITable().rows.sorted { $0.key < $1.key }
 
+    /// The APIs that controllers serve too (KIP-919).
+    static let controllerEntries = entries.filter { controllerKeys.contains($0.key) }
+
+    private static let controllerKeys: Set<Int16> = [
+        Kafka.SaslHandshake.key, Kafka.ApiVersions.key, Kafka.CreateTopics.key,
+        Kafka.DeleteTopics.key, Kafka.DescribeAcls.key, Kafka.CreateAcls.key, Kafka.DeleteAcls.key,
+        Kafka.DescribeConfigs.key, Kafka.AlterConfigs.key, Kafka.SaslAuthenticate.key,
+        Kafka.CreatePartitions.key, Kafka.ElectLeaders.key, Kafka.IncrementalAlterConfigs.key,
+        Kafka.AlterPartitionReassignments.key, Kafka.ListPartitionReassignments.key,
+        Kafka.DescribeClientQuotas.key, Kafka.AlterClientQuotas.key,
+        Kafka.DescribeUserScramCredentials.key, Kafka.AlterUserScramCredentials.key,
+        Kafka.DescribeQuorum.key, Kafka.UpdateFeatures.key, Kafka.DescribeCluster.key,
+        Kafka.UnregisterBroker.key, Kafka.AddRaftVoter.key, Kafka.RemoveRaftVoter.key,
+    ]
+
     private var rows: [Entry] = []
 
     private init() {
@@ -40,7 +55,7 @@ struct KafkaAPITable: Sendable {
         add(Kafka.ApiVersions.self, 0...4, KafkaApiVersions.apiVersions)
         add(Kafka.CreateTopics.self, 2...7, KafkaTopicCreation.createTopics)
         add(Kafka.DeleteTopics.self, 1...6, KafkaAdmin.deleteTopics)
-        add(Kafka.DeleteRecords.self, 0...2, KafkaAdmin.deleteRecords, .large)
+        add(Kafka.DeleteRecords.self, 0...2, KafkaReplicaAdmin.deleteRecords, .large)
         add(Kafka.InitProducerId.self, 0...5, KafkaTransactions.initProducerId)
         add(Kafka.OffsetForLeaderEpoch.self, 2...4, KafkaListOffsets.offsetForLeaderEpoch, .large)
         add(Kafka.AddPartitionsToTxn.self, 0...3, KafkaTransactions.addPartitionsToTxn)
@@ -52,8 +67,8 @@ struct KafkaAPITable: Sendable {
         add(Kafka.DeleteAcls.self, 1...3, KafkaAdmin.deleteAcls)
         add(Kafka.DescribeConfigs.self, 1...4, KafkaAdmin.describeConfigs)
         add(Kafka.AlterConfigs.self, 0...2, KafkaAdmin.alterConfigs)
-        add(Kafka.AlterReplicaLogDirs.self, 1...2, KafkaAdmin.alterReplicaLogDirs, .large)
-        add(Kafka.DescribeLogDirs.self, 1...4, KafkaAdmin.describeLogDirs, .large)
+        add(Kafka.AlterReplicaLogDirs.self, 1...2, KafkaReplicaAdmin.alterReplicaLogDirs, .large)
+        add(Kafka.DescribeLogDirs.self, 1...4, KafkaReplicaAdmin.describeLogDirs, .large)
         add(Kafka.SaslAuthenticate.self, 0...2, KafkaAuthentication.Handler.authenticate, .sasl)
         add(Kafka.CreatePartitions.self, 0...3, KafkaAdmin.createPartitions)
         add(Kafka.DeleteGroups.self, 0...2, KafkaGroups.deleteGroups)
@@ -62,6 +77,8 @@ struct KafkaAPITable: Sendable {
         add(Kafka.AlterPartitionReassignments.self, 0...0, KafkaAdmin.alterPartitionReassignments)
         add(Kafka.ListPartitionReassignments.self, 0...0, KafkaAdmin.listPartitionReassignments)
         add(Kafka.OffsetDelete.self, 0...0, KafkaGroups.offsetDelete, .large)
+        add(Kafka.DescribeClientQuotas.self, 0...1, KafkaAdmin.describeClientQuotas)
+        add(Kafka.AlterClientQuotas.self, 0...1, KafkaAdmin.alterClientQuotas)
         add(Kafka.DescribeUserScramCredentials.self, 0...0, KafkaAdmin.describeUserScramCredentials)
         add(Kafka.AlterUserScramCredentials.self, 0...0, KafkaAdmin.alterUserScramCredentials)
         add(Kafka.DescribeQuorum.self, 0...2, KafkaAdmin.describeQuorum)
@@ -79,6 +96,8 @@ struct KafkaAPITable: Sendable {
         add(Kafka.ShareGroupDescribe.self, 1...1, KafkaShareGroupAdmin.shareGroupDescribe)
         add(Kafka.ShareFetch.self, 1...2, KafkaShareGroups.shareFetch)
         add(Kafka.ShareAcknowledge.self, 1...2, KafkaShareGroups.shareAcknowledge)
+        add(Kafka.AddRaftVoter.self, 0...0, KafkaAdmin.addRaftVoter)
+        add(Kafka.RemoveRaftVoter.self, 0...0, KafkaAdmin.removeRaftVoter)
         add(Kafka.DescribeShareGroupOffsets.self, 0...1, KafkaShareGroupAdmin.describeOffsets)
         add(Kafka.AlterShareGroupOffsets.self, 0...0, KafkaShareGroupAdmin.alterOffsets)
         add(Kafka.DeleteShareGroupOffsets.self, 0...0, KafkaShareGroupAdmin.deleteOffsets)

@@ -6,22 +6,28 @@ import Metadata
 /// Handles `ApiVersions`, the first request that clients send.
 struct KafkaApiVersions: Sendable {
     var image: @Sendable () -> MetadataImage = { MetadataImage() }
+    /// The APIs that this node serves.
+    var entries = KafkaAPITable.entries
 
     /// The Kafka features that clients check, with their fixed levels in this release.
     ///
+    /// - `eligible.leader.replicas.version` 1: the ELR (KIP-966).
     /// - `group.version` 1: the consumer group protocol (KIP-848).
+    /// - `kraft.version` 1: voters can be added and removed (KIP-853).
+    /// - `metadata.version` 25: Kafka 4.0. Tools derive the release from it, and disable features if it is low or absent.
     /// - `share.version` 1: share groups (KIP-932).
     /// - `transaction.version` 2: an epoch bump with each transaction (KIP-890).
     static let fixedFeatures: [(name: String, level: Int16)] = [
-        ("group.version", 1), ("share.version", 1), ("transaction.version", 2),
+        ("eligible.leader.replicas.version", 1), ("group.version", 1), ("kraft.version", 1),
+        ("metadata.version", 25), ("share.version", 1), ("transaction.version", 2),
     ]
 
     /// The entry of ApiVersions itself, which comes last in a response.
-    private static let own = advertised { $0 == Kafka.ApiVersions.key }
-    private static let all = advertised { $0 != Kafka.ApiVersions.key } + own
+    private static let own = advertised(KafkaAPITable.entries) { $0 == Kafka.ApiVersions.key }
 
     func apiVersions(_: Kafka.ApiVersions.Request, for call: KafkaCall<Kafka.ApiVersions>) {
-        call.respond(Kafka.ApiVersions.Response(apiKeys: Self.all, featuresOf: image()))
+        let all = Self.advertised(entries) { $0 != Kafka.ApiVersions.key } + Self.own
+        call.respond(Kafka.ApiVersions.Response(apiKeys: all, featuresOf: image()))
     }
 
     /// Returns the ending for an unsupported request: a disconnect, or for `ApiVersions` a version 0 error response.
@@ -39,9 +45,9 @@ struct KafkaApiVersions: Sendable {
     }
 
     private static func advertised(
-        where isIncluded: (Int16) -> Bool
+        _ entries: [KafkaAPITable.Entry], where isIncluded: (Int16) -> Bool
     ) -> [Kafka.ApiVersions.Response.API] {
-        KafkaAPITable.entries.filter { isIncluded($0.key) }.map { entry in
+        entries.filter { isIncluded($0.key) }.map { entry in
             // librdkafka before 2.11.1 disables most codecs unless the broker advertises Produce from version 0, which no
             // client uses (KAFKA-18659).
             let first = entry.key == Kafka.Produce.key ? 0 : entry.versions.lowerBound
@@ -60,13 +66,14 @@ extension Kafka.ApiVersions.Response {
             finalizedFeatures.append(
                 .init(name: name, maxVersionLevel: level, minVersionLevel: level))
         }
-        for name in MetadataFeatures.names {
-            guard let levels = MetadataFeatures.supportedLevels(of: name) else { continue }
+        for stored in MetadataFeatures.names {
+            let name = MetadataFeatures.publicName(of: stored)
+            guard let levels = MetadataFeatures.supportedLevels(of: stored) else { continue }
             supportedFeatures.append(
                 .init(
                     name: name, minVersion: Int16(clamping: levels.lowerBound),
                     maxVersion: Int16(clamping: levels.upperBound)))
-            guard let level = image.features[name].map({ Int16(clamping: $0) }) else { continue }
+            guard let level = image.features[stored].map({ Int16(clamping: $0) }) else { continue }
             finalizedFeatures.append(
                 .init(name: name, maxVersionLevel: level, minVersionLevel: level))
         }

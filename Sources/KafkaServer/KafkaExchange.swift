@@ -58,6 +58,8 @@ final class KafkaExchange: @unchecked Sendable {
     private var phase = Phase.waiting
     /// When the quota lets the request start; `nil` until it is charged.
     private var throttledUntil: NIODeadline?
+    /// Whether the client has a quota on request time.
+    private var isTimed = false
     private var startTime = NIODeadline.distantFuture
 
     init(
@@ -93,7 +95,11 @@ final class KafkaExchange: @unchecked Sendable {
         }
     }
 
-    private var throttle: Throttle? { quota.flatMap { connection.usage.throttle($0, of: caller) } }
+    private var throttle: Throttle? {
+        let general = quota.flatMap { connection.usage.throttle($0, of: caller) }
+        guard general == nil, KafkaMutationQuota.delays(header) else { return general }
+        return connection.usage.throttle(.mutations, of: caller)
+    }
 
     /// Charges the request to its quota, once, and returns how long it must still wait for earlier usage.
     func chargeQuota() -> Duration? {
@@ -101,7 +107,7 @@ final class KafkaExchange: @unchecked Sendable {
         let (wait, now) = (throttle?.wait, eventLoop.now)
         if throttledUntil == nil {
             throttledUntil = now + TimeAmount(wait ?? .zero)
-            connection.usage.count(quota, requestBytes: byteCount, of: caller)
+            isTimed = connection.usage.count(quota, requestBytes: byteCount, of: caller)
         }
         guard wait != nil, let throttledUntil, throttledUntil > now else { return nil }
         return Duration(throttledUntil - now)
@@ -160,6 +166,7 @@ final class KafkaExchange: @unchecked Sendable {
             end(.disconnect(reason: "\(route.name) \(header.version) cannot be decoded: \(error)"))
         }
         body = ByteBuffer()
+        if isTimed { connection.usage.count(time: Duration(eventLoop.now - startTime), of: caller) }
     }
 
     func end(_ outcome: Outcome) {

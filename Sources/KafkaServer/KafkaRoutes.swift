@@ -7,7 +7,7 @@ import NIOCore
 package import NodeCore
 import RPC
 
-/// Dispatches Kafka requests: the APIs of `KafkaAPITable`, bound to the handlers of one broker.
+/// Dispatches Kafka requests: the APIs of `KafkaAPITable`, bound to the handlers of one node.
 package struct KafkaRoutes: Sendable {
     typealias AsyncHandler<API: KafkaAPI> =
         @Sendable (API.Request, KafkaContext) async -> API.Response
@@ -20,24 +20,27 @@ package struct KafkaRoutes: Sendable {
     private var routes: [Int16: KafkaRoute] = [:]
 
     /// Creates routes for the APIs that these handlers serve.
-    init(handlers: [any Sendable]) {
-        for entry in KafkaAPITable.entries {
+    init(handlers: [any Sendable], entries: [KafkaAPITable.Entry] = KafkaAPITable.entries) {
+        for entry in entries {
             for handler in handlers { entry.bind(handler, &self) }
         }
     }
 
-    /// Creates routes for all APIs.
+    /// Creates a broker's routes, for all APIs.
     package init(
         _ services: Services, spread: MetadataPropagation, configuration: NodeConfiguration
     ) {
         let metadata = services.metadata.metadata
-        let admin = KafkaAdmin(services: services, spread: spread, configuration: configuration)
-        let topics = KafkaTopicCreation(metadata: metadata, admin: admin)
+        let admin = KafkaAdmin(
+            services: AdminServices(
+                clusterID: services.metadata.clusterID, cluster: services.cluster,
+                node: .broker(services)), spread: spread, configuration: configuration)
+        let topics = KafkaTopicCreation(admin: admin)
         let shareGroups = KafkaShareGroups(service: services.shareGroups, groups: services.groups)
         let shareAdmin = KafkaShareGroupAdmin(
             consumers: shareGroups, partitions: services.partitions)
         self.init(handlers: [
-            admin, topics,
+            admin, topics, KafkaReplicaAdmin(services: services),
             KafkaMetadata(
                 service: services.metadata,
                 topics: configuration.createsTopicsAutomatically ? topics : nil),
@@ -55,6 +58,26 @@ package struct KafkaRoutes: Sendable {
         ])
         let missing = KafkaAPITable.entries.filter { routes[$0.key] == nil }.map(\.name)
         invariant(missing.isEmpty, "no handler was created for \(missing)")
+    }
+
+    /// Creates a controller's routes (KIP-919).
+    package init(
+        clusterID: String, cluster: ClusterService, spread: MetadataPropagation,
+        configuration: NodeConfiguration,
+        quorum: @escaping @Sendable () async -> ControllerEndpoints
+    ) {
+        let entries = KafkaAPITable.controllerEntries
+        let admin = KafkaAdmin(
+            services: AdminServices(
+                clusterID: clusterID, cluster: cluster, node: .controller(quorum: quorum)),
+            spread: spread, configuration: configuration)
+        self.init(
+            handlers: [
+                admin, KafkaTopicCreation(admin: admin), KafkaAuthentication.Handler(),
+                KafkaApiVersions(image: cluster.metadata, entries: entries),
+            ], entries: entries)
+        invariant(
+            routes.count == entries.count, "a controller has handlers only for \(methodNames)")
     }
 
     subscript(key: Int16) -> KafkaRoute? { routes[key] }

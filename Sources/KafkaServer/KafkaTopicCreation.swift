@@ -10,7 +10,6 @@ import NodeCore
 
 /// Handles `CreateTopics` and automatic topic creation.
 struct KafkaTopicCreation: Sendable {
-    let metadata: BrokerMetadata
     let admin: KafkaAdmin
 
     /// The maximum number of topics that one request creates automatically.
@@ -28,13 +27,17 @@ struct KafkaTopicCreation: Sendable {
             }
             return response
         }
+        let quota = KafkaMutationQuota(
+            Kafka.CreateTopics.self, context, usage: admin.services.cluster.usage)
         // Stop if the client has disconnected; it will retry.
         for topic in request.topics where !Task.isCancelled {
             response.topics.append(
-                await create(topic, validateOnly: request.validateOnly, for: context.caller))
+                await create(
+                    topic, validateOnly: request.validateOnly, within: quota, for: context.caller))
         }
         guard !request.validateOnly else { return response }
         await admin.spread.waitForAllBrokers()
+        response.throttleMilliseconds = quota.throttleMilliseconds
         guard context.version >= 5 else { return response }
         for index in response.topics.indices where response.topics[index].error == nil {
             await addConfigs(to: &response.topics[index], for: context.caller)
@@ -43,7 +46,7 @@ struct KafkaTopicCreation: Sendable {
     }
 
     private func partitionCount(of request: Kafka.CreateTopics.Request) -> Int {
-        let defaultCount = metadata.current.settings(of: .clusterDefault, node: admin.configuration)
+        let defaultCount = admin.metadata.settings(of: .clusterDefault, node: admin.configuration)
             .defaultPartitions
         return request.topics.reduce(0) { sum, topic in
             guard topic.assignments.isEmpty else { return sum + topic.assignments.count }
@@ -53,10 +56,12 @@ struct KafkaTopicCreation: Sendable {
     }
 
     private func create(
-        _ topic: Kafka.CreateTopics.Request.Topic, validateOnly: Bool, for caller: Caller
+        _ topic: Kafka.CreateTopics.Request.Topic, validateOnly: Bool,
+        within quota: KafkaMutationQuota, for caller: Caller
     ) async -> Kafka.CreateTopics.Response.Topic {
         var entry = Kafka.CreateTopics.Response.Topic(name: topic.name, configs: [])
         do {
+            if !validateOnly { try quota.check() }
             let created = try await admin.services.cluster.createTopic(
                 try NewTopic(topic), validateOnly: validateOnly, for: caller)
             entry.topicID = TopicID(created.topicID) ?? .zero
@@ -89,7 +94,7 @@ struct KafkaTopicCreation: Sendable {
     /// Internal topics are skipped: brokers create them on demand, with their own settings.
     func autoCreate(_ names: [String], for caller: Caller) async -> [String: Failure] {
         var failures: [String: Failure] = [:]
-        let image = metadata.current
+        let image = admin.metadata
         let missing = names.filter { image.topic(named: $0) == nil && !InternalTopics.contains($0) }
             .prefix(Self.maxAutoCreations)
         for name in missing {

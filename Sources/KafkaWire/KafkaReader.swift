@@ -31,6 +31,10 @@ package struct KafkaReader {
 
     package mutating func bool() throws(KafkaWireError) -> Bool { try integer() as Int8 != 0 }
 
+    package mutating func double() throws(KafkaWireError) -> Double {
+        Double(bitPattern: try integer())
+    }
+
     package mutating func id() throws(KafkaWireError) -> UniqueID {
         UniqueID(high: try integer(), low: try integer())
     }

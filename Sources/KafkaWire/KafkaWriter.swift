@@ -53,6 +53,8 @@ package struct KafkaWriter {
 
     package mutating func bool(_ value: Bool) { buffer.writeInteger(value ? 1 : 0 as Int8) }
 
+    package mutating func double(_ value: Double) { buffer.writeInteger(value.bitPattern) }
+
     package mutating func id(_ value: UniqueID) {
         buffer.writeInteger(value.high)
         buffer.writeInteger(value.low)

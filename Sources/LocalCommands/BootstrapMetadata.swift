@@ -10,7 +10,7 @@ import Storage
 struct BootstrapMetadata {
     /// The initial voters of a new cluster, or `nil` for a controller that joins an existing one.
     var voters: VoterSet?
-    /// The initial `metadata.version`, or `nil` for a controller that joins an existing cluster.
+    /// The initial `millrace.metadata.version`, or `nil` for a controller that joins an existing cluster.
     var level: Int32?
 
     /// Writes the bootstrap snapshot, replacing any files left by an interrupted format.

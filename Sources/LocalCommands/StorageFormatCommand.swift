@@ -52,7 +52,7 @@ struct StorageFormatCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "The initial metadata.version of a new cluster. Defaults to the latest.",
+            "The initial millrace.metadata.version of a new cluster. Defaults to the latest.",
             valueName: "n"))
     var metadataVersion: Int32?
 
@@ -84,7 +84,7 @@ struct StorageFormatCommand: AsyncParsableCommand {
         if noInitialControllers, metadataVersion != nil {
             throw ValidationError(
                 "--metadata-version can't be used with --no-initial-controllers: a joining controller"
-                    + " uses the cluster's metadata.version.")
+                    + " uses the cluster's millrace.metadata.version.")
         }
     }
 

@@ -23,7 +23,7 @@ package struct BrokerRegistration: Equatable, Sendable {
     /// A fenced broker leads nothing and is in no ISR.
     package var fenced: Bool
     package var inControlledShutdown: Bool
-    /// The levels of `metadata.version` that its release supports; `nil` if it registered at level 1.
+    /// The levels of `millrace.metadata.version` that its release supports; `nil` if it registered at level 1.
     package var featureLevels: ClosedRange<Int32>?
 
     package init(

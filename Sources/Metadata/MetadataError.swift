@@ -32,7 +32,7 @@ extension MetadataError: CustomStringConvertible {
         case .invalidField(let record, let field):
             "a metadata record \(record) has an invalid \(field)"
         case .unsupportedFeature(let name, let level, let supported):
-            "the cluster is at level \(level) of \(name), and this release supports "
+            "the cluster is at level \(level) of \(MetadataFeatures.publicName(of: name)), and this release supports "
                 + "\(supported == 0 ? "no level of it" : "at most \(supported)"); upgrade this node"
         case .outOfOrder(let offset, let expected):
             "a metadata record has offset \(offset), but the next offset is \(expected)"

@@ -1,13 +1,17 @@
+package import Access
+
 /// The cluster's versioned features, and the levels that this release supports (KIP-584).
 package enum MetadataFeatures {
-    /// The feature that versions the metadata records themselves.
+    /// The feature that versions the metadata records themselves, as it is stored and as release 0.9.0 names it.
     package static let metadataVersion = "metadata.version"
+    /// The name of `metadataVersion` for users. Kafka's tools would read a level of `metadata.version` as a Kafka release.
+    /// The name of `metadataVersion` for users, since Kafka's tools read `metadata.version` as a Kafka release.
 
-    /// The levels of `metadata.version` at which this release can run.
+    /// The metadata levels at which this release can run.
     ///
     /// - 6: the level of release 0.9.0.
     /// - 7: pinned partitions, share group state in pages, the owners of topics, groups and transactional ids,
-    ///   principals that differ only in Unicode normalization, and the salt key for unknown users.
+    ///   principals that differ only in Unicode normalization, the salt key for unknown users, and more kinds of quotas.
     ///
     /// Records of lower levels are still replayed, because the log of an upgraded cluster may begin with them.
     package static let supported: ClosedRange<Int32> = 6...7
@@ -26,6 +30,22 @@ package enum MetadataFeatures {
     package static let owners: Int32 = 7
 
     package static let names = [metadataVersion]
+
+    /// The level from which a kind of quota can be stored.
+    package static func level(storing kind: QuotaKind) -> Int32 {
+        switch kind {
+        case .produce, .fetch, .requests: 0
+        case .requestTime, .mutations, .connections: 7
+        }
+    }
+
+    package static func publicName(of name: String) -> String {
+        name == metadataVersion ? publicName : name
+    }
+
+    package static func storedName(of name: String) -> String {
+        name == publicName ? metadataVersion : name
+    }
 
     /// The levels of `name` that this release supports; `nil` for a feature that it doesn't know.
     package static func supportedLevels(of name: String) -> ClosedRange<Int32>? {

@@ -39,7 +39,7 @@ package struct MetadataImage: Equatable, Sendable {
 
     package init() {}
 
-    /// The finalized level of `metadata.version`; 0 before one is set.
+    /// The finalized level of `millrace.metadata.version`; 0 before one is set.
     package var featureLevel: Int32 { features[MetadataFeatures.metadataVersion] ?? 0 }
 
     package func topic(named name: String) -> TopicImage? {

@@ -34,6 +34,8 @@ final class ConnectionLimiter: Sendable {
         case refused(idleCandidates: [PortConnection])
         /// Rejected by the per-host limit; other connections are unaffected.
         case refusedForHost(isLogged: Bool)
+        /// Rejected by the host's quota on new connections.
+        case throttled(isLogged: Bool)
     }
 
     private static let maxNodes = 4096
@@ -71,8 +73,9 @@ final class ConnectionLimiter: Sendable {
 
     /// Counts the connection until it is closed, or closes it if there are too many.
     ///
+    /// - Parameter isWithinQuota: whether its host's quota on new connections allows it.
     /// - Returns: whether the connection stays open.
-    func add(_ connection: PortConnection) -> Bool {
+    func add(_ connection: PortConnection, isWithinQuota: Bool) -> Bool {
         let channel = connection.channel
         let id = ObjectIdentifier(channel)
         let now = MonotonicTime(
@@ -81,6 +84,10 @@ final class ConnectionLimiter: Sendable {
         let hostLimit = hostLimits[host] ?? defaultHostLimit
         let decision = state.withLock { state -> Decision in
             guard !state.isStopping else { return .refused(idleCandidates: []) }
+            guard isWithinQuota else {
+                return .throttled(
+                    isLogged: state.warnings.admit(oncePer: Self.warningInterval, now: now))
+            }
             guard state.countsByHost[host, default: 0] < hostLimit else {
                 return .refusedForHost(
                     isLogged: state.warnings.admit(oncePer: Self.warningInterval, now: now))
@@ -103,6 +110,11 @@ final class ConnectionLimiter: Sendable {
             logger.warning(
                 "refused a connection: max.connections.per.ip is reached",
                 metadata: ["host": "\(host)", "max.connections.per.ip": "\(hostLimit)"])
+        case .throttled(let isLogged):
+            guard isLogged else { break }
+            logger.warning(
+                "refused a connection: connection_creation_rate is exceeded; see `millrace quota list`",
+                metadata: ["host": "\(host)"])
         case .refused(let idleCandidates):
             if !idleCandidates.isEmpty { closeIdleConnections(idleCandidates) }
         }

@@ -1,3 +1,4 @@
+import Essentials
 package import Logging
 package import NIOCore
 import NIOPosix
@@ -25,12 +26,14 @@ package final class Listener: Sendable {
     ///   - outerHandler: a handler that every connection must pass first, such as TLS.
     ///   - handlers: the protocols to serve; the first that recognizes a connection gets it.
     ///   - memory: the budget in which each connection gets an account.
+    ///   - admitsHost: charges a new connection to the quota of its IP address, and returns whether that allows it.
     /// - Throws: the system's error, such as an `IOError` with `EADDRINUSE`.
     package static func start(
         host: String, port: Int, name: String = "PLAINTEXT",
         outerHandler: (any ProtocolHandler)? = nil,
         handlers: [any ProtocolHandler],
         limits: PortLimits = PortLimits(), memory: MemoryBudget = MemoryBudget(),
+        admitsHost: @escaping @Sendable (String) -> Bool = { _ in true },
         group: any EventLoopGroup, logger: Logger
     ) async throws -> Listener {
         let connections = try ConnectionLimiter(limits, logger: logger)
@@ -46,7 +49,8 @@ package final class Listener: Sendable {
                     let connection = PortConnection(
                         channel, listener: name, detector: detector, limits: limits,
                         memory: memory, logger: logger)
-                    guard connections.add(connection) else { return }
+                    let isWithinQuota = admitsHost(connection.caller.host)
+                    guard connections.add(connection, isWithinQuota: isWithinQuota) else { return }
                     try connection.start()
                     try connection.detectProtocol(only: outerHandler)
                 }

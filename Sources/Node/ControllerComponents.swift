@@ -24,6 +24,7 @@ final class ControllerComponents: @unchecked Sendable {
     /// How long a new active controller waits for brokers to connect before it probes them.
     private static let silenceBeforeProbe = TimeAmount.milliseconds(300)
 
+    let kafka: ControllerKafkaAPI
     private let eventLoop: any EventLoop
     private let quorum: QuorumNode
     private let controller: ActiveController
@@ -82,6 +83,8 @@ final class ControllerComponents: @unchecked Sendable {
             guard let (id, address) = leader(), id != local else { return nil }
             return address
         }
+        kafka = ControllerKafkaAPI(
+            quorum: quorum, eventLoop: eventLoop, security: security, logger: logger)
         brokers = ControllerService(
             controller: controller, failureDetector: failureDetector, logger: logger)
         admin = AdminService(
@@ -97,7 +100,9 @@ final class ControllerComponents: @unchecked Sendable {
         metricsCollector.registry.registerElectionCounters()
         controller.onElections = { metricsCollector.registry.count($0) }
         controller.onConfigs = { metricsCollector.update($0) }
-        controller.onLeaderChange = { [weak forwarder] in
+        controller.onCommitted = { [weak kafka] in kafka?.publish($0) }
+        controller.onLeaderChange = { [weak forwarder, weak kafka] in
+            kafka?.leaderChanged()
             forwarder?.leaderChanged(isLocal: link.quorum?.leader == local)
         }
         controller.onActive = { [failureDetector, monitor] in
@@ -158,6 +163,7 @@ final class ControllerComponents: @unchecked Sendable {
             self.controller.onActive = nil
             self.failureDetector.stop()
             self.forwarder.stop()
+            self.kafka.stop()
         }.get()
         await quorum.stop()
     }

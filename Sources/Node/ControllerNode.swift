@@ -1,5 +1,6 @@
 package import Configuration
 import Essentials
+import KafkaServer
 package import Logging
 import NIOCore
 import NIOPosix
@@ -67,11 +68,17 @@ package final class ControllerNode: Sendable {
             router, limits: RPCLimits(configuration), log: metricsCollector.callLog,
             authenticator: security.authenticator,
             logger: logger.of(.connections))
+        let kafka = KafkaHandler(
+            routes: components.kafka.routes(
+                clusterID: properties.clusterID, configuration: configuration),
+            maxRequestBytes: configuration.requestMaxBytes, security: security,
+            log: metricsCollector.callLog, logger: logger.of(.connections))
         metricsCollector.add(handler.meters)
+        metricsCollector.add(kafka.meters)
         let listeners: NodeListeners
         do {
             listeners = try await NodeListeners(
-                configuration, handlers: [handler, handler.http1], security: security,
+                configuration, handlers: [handler, handler.http1, kafka], security: security,
                 memory: metricsCollector.memory, group: group,
                 logger: logger.of(.connections))
             metricsCollector.add(listeners)

@@ -32,6 +32,8 @@ struct NodeListeners: Sendable {
                 audit.authenticationFailed($0, by: "tls", "\($1)", event: "TLS handshake failed")
             }
         }
+        // An operator can always reach the controllers to correct a quota on new connections.
+        let isExempt = configuration.role == .controller
         var secured: [Listener] = []
         for address in configuration.listeners {
             let usesTLS = configuration.securityProtocols[address.name]?.usesTLS == true
@@ -41,7 +43,9 @@ struct NodeListeners: Sendable {
                     name: address.name,
                     outerHandler: usesTLS ? tls : nil, handlers: handlers,
                     limits: PortLimits(configuration),
-                    memory: memory, group: group, logger: logger)
+                    memory: memory,
+                    admitsHost: { isExempt || security.usage.admitConnection(from: $0) },
+                    group: group, logger: logger)
                 all[address.name] = listener
                 if usesTLS { secured.append(listener) }
             } catch {

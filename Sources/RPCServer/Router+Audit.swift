@@ -225,8 +225,7 @@ extension AccessChange {
         switch self {
         case .rule(let rule, _): rule.scope.resource.auditName
         case .credential(let user, _, _), .roles(let user, _): ChangeAudit.user(user)
-        case .quota(let key, _):
-            key.user.isEmpty ? "client:" + key.clientID.truncated : ChangeAudit.user(key.user)
+        case .quota(let key, _): key.auditName
         case .saltKey: "cluster"
         }
     }

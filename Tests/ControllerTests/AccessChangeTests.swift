@@ -92,6 +92,28 @@ import Testing
         #expect(cluster.image.access.saltKey == [2])
     }
 
+    @Test func newKindsOfQuotasAreStoredOnlyAtTheNewLevel() throws {
+        let key = QuotaKey(.mutations, user: "a")
+        let quotas: [AccessChange] = [
+            .quota(QuotaKey(.connections, ip: "::1"), perSecond: 3),
+            .quota(key, perSecond: QuotaLimit(0.1)),
+        ]
+        var cluster = TestCluster()
+        try cluster.raiseLevel(to: 6)
+        #expect(
+            thrownErrorCode { _ = try cluster.state.alterAccess(quotas) } == .unsupportedVersion)
+        let before = cluster.log
+        cluster.commit(try cluster.state.alterAccess([.quota(key, perSecond: nil)]))
+        #expect(cluster.log == before)
+        try cluster.raiseLevel(to: 7)
+        cluster.commit(try cluster.state.alterAccess(quotas))
+        let records = try Array(cluster.image.snapshotRecords()).map {
+            try MetadataRecord(decoding: $0.encoded())
+        }
+        #expect(
+            try MetadataImage(snapshot: records, endOffset: 1, epoch: 1).access.changes == quotas)
+    }
+
     @Test func oneInvalidChangeRejectsAll() throws {
         var cluster = TestCluster()
         try cluster.raiseLevel(to: 6)

@@ -76,7 +76,8 @@ import Testing
             try update(&cluster, 7, ReportedLevels(voters: [100: 6...7, 101: 1...6]))
         }
         #expect(
-            try #require(old).contains("controller 101 supports metadata.version levels 1 to 6"))
+            try #require(old).contains(
+                "controller 101 supports millrace.metadata.version levels 1 to 6"))
         #expect(cluster.image.featureLevel == 6)
     }
 
@@ -85,7 +86,8 @@ import Testing
         try cluster.start(3, levels: 1...6)
         let reported = ReportedLevels(voters: [100: 6...7])
         let old = message { try update(&cluster, 7, reported) }
-        #expect(try #require(old).contains("broker 3 supports metadata.version levels 1 to 6"))
+        #expect(
+            try #require(old).contains("broker 3 supports millrace.metadata.version levels 1 to 6"))
     }
 
     @Test func brokerRegisteredWithoutLevelsMustReportThem() throws {
@@ -121,9 +123,10 @@ import Testing
         let cluster = try cluster()
         let unknown = message {
             _ = try cluster.state.updateFeatures(
-                [FeatureUpdate(name: "metadata.versoin", level: 1)], reported: ReportedLevels())
+                [FeatureUpdate(name: "millrace.metadata.versoin", level: 1)],
+                reported: ReportedLevels())
         }
-        #expect(try #require(unknown).contains("did you mean 'metadata.version'"))
+        #expect(try #require(unknown).contains("did you mean 'millrace.metadata.version'"))
         let twice = thrownErrorCode {
             _ = try cluster.state.updateFeatures(
                 [FeatureUpdate(name: name), FeatureUpdate(name: name)], reported: ReportedLevels())
@@ -166,7 +169,7 @@ import Testing
         }
         #expect(
             "\(error)"
-                == "the cluster is at level \(newest + 1) of metadata.version, and this release "
+                == "the cluster is at level \(newest + 1) of millrace.metadata.version, and this release "
                 + "supports at most \(newest); upgrade this node")
         #expect(image.features.isEmpty)
     }

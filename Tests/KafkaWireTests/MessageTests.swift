@@ -7,6 +7,7 @@ import Testing
 @Suite struct MessageTests {
     /// kafka-python does not have them yet.
     private static let onlyOurs = [
+        "AddRaftVoter", "RemoveRaftVoter",
         "UnregisterBroker", "ConsumerGroupHeartbeat", "ConsumerGroupDescribe",
         "ShareGroupHeartbeat", "ShareFetch", "ShareAcknowledge", "ShareGroupDescribe",
         "DescribeShareGroupOffsets", "AlterShareGroupOffsets", "DeleteShareGroupOffsets",

@@ -130,7 +130,7 @@ import Testing
             let before: WireDescribeFeaturesResponse = try await cluster.admin(
                 "Admin/DescribeFeatures", WireDescribeFeaturesRequest(), at: 101)
             let feature = try #require(before.features.first)
-            #expect(feature.name == "metadata.version" && feature.finalizedLevel == 6)
+            #expect(feature.name == "millrace.metadata.version" && feature.finalizedLevel == 6)
             #expect(feature.minSupportedLevel == 6 && feature.maxSupportedLevel == 7)
 
             var update = WireUpdateFeaturesRequest()
@@ -144,6 +144,8 @@ import Testing
             let checked: WireUpdateFeaturesResponse = try await cluster.admin(
                 "Admin/UpdateFeatures", update, at: 101)
             #expect(checked.features.first?.finalizedLevel == 7)
+            #expect(checked.features.first?.name == "metadata.version")
+            update.updates[0].name = "millrace.metadata.version"
             let unchanged: WireDescribeFeaturesResponse = try await cluster.admin(
                 "Admin/DescribeFeatures", WireDescribeFeaturesRequest(), at: 101)
             #expect(unchanged.features.first?.finalizedLevel == 6)

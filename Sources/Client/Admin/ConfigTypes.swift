@@ -46,7 +46,7 @@ public struct ConfigEntry: Sendable, Hashable {
     public var documentation: String
 }
 
-/// A feature whose level the nodes of a cluster agree on, such as `metadata.version`.
+/// A feature whose level the nodes of a cluster agree on, such as `millrace.metadata.version`.
 public struct FeatureDescription: Sendable, Hashable {
     public var name: String
     /// `nil` if no level has been finalized.

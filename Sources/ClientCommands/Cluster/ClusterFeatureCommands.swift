@@ -28,13 +28,15 @@ struct ClusterFeaturesCommand: AsyncParsableCommand {
     }
 }
 
-/// `millrace cluster upgrade`: finalizes a new `metadata.version`.
+/// `millrace cluster upgrade`: finalizes a new `millrace.metadata.version`.
 struct ClusterUpgradeCommand: AsyncParsableCommand {
-    private static let feature = "metadata.version"
+    private static let feature = "millrace.metadata.version"
+    /// The only name that controllers of release 0.9.0 know; later ones accept it too.
+    private static let formerName = "metadata.version"
 
     static let configuration = CommandConfiguration(
         commandName: "upgrade",
-        abstract: "Upgrade the cluster's metadata.version.",
+        abstract: "Upgrade the cluster's millrace.metadata.version.",
         discussion: """
             Complete a rolling restart of all nodes with the new release first. The upgrade is irreversible: nodes \
             that do not support the new level can no longer join the cluster.
@@ -60,7 +62,7 @@ struct ClusterUpgradeCommand: AsyncParsableCommand {
             let admin = Admin(client: client)
             let before = try await admin.describeFeatures()
             let after = try await admin.updateFeature(
-                Self.feature, to: level, validateOnly: dryRunOptions.dryRun)
+                Self.formerName, to: level, validateOnly: dryRunOptions.dryRun)
             return (Self.level(in: before), Self.level(in: after))
         }
         let name = Self.feature
@@ -80,7 +82,7 @@ struct ClusterUpgradeCommand: AsyncParsableCommand {
     }
 
     private static func level(in features: [FeatureDescription]) -> Int32? {
-        features.first { $0.name == feature }?.finalizedLevel
+        features.first { $0.name == feature || $0.name == formerName }?.finalizedLevel
     }
 
     private func text(_ level: Int32?) -> String { level.map { "\($0)" } ?? "not set" }

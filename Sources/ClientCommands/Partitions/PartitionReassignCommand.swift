@@ -17,7 +17,7 @@ struct PartitionReassignCommand: AsyncParsableCommand {
             Use --throttle to set a fixed rate instead.
 
             --to and --plan pin their partitions: the automatic balancer and --rebalance do not move them until you \
-            run --release. Pinning requires metadata.version 7; see `millrace cluster features`.
+            run --release. Pinning requires millrace.metadata.version 7; see `millrace cluster features`.
 
               millrace partition reassign orders:0-3 --to 4,5,6
               millrace partition reassign --drain 2 --throttle 50MB

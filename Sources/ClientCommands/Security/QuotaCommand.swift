@@ -8,7 +8,7 @@ import Essentials
 package struct QuotaCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "quota",
-        abstract: "Manage produce, fetch and request quotas.",
+        abstract: "Manage the quotas of users, client IDs and IP addresses.",
         discussion: """
             Quotas apply per broker. The most specific quota wins, and a user quota takes precedence over a client ID \
             quota. `millrace cluster top` shows which clients are being throttled.
@@ -18,25 +18,26 @@ package struct QuotaCommand: AsyncParsableCommand {
     struct EntityOptions: ParsableArguments {
         @Option(help: "A user name, or * for the default user quota.") var user: String?
         @Option(help: "A client ID, or * for the default client ID quota.") var clientId: String?
+        @Option(help: "An IP address, or * for the default per address.") var ip: String?
 
         func validate() throws {
-            guard user != nil || clientId != nil else {
-                throw ValidationError("Specify --user, --client-id or both.")
+            guard (user != nil || clientId != nil) != (ip != nil) else {
+                throw ValidationError("Specify --user, --client-id or both; or else --ip.")
             }
         }
 
         var json: [(name: String, value: JSONValue)] {
-            [("user", JSONValue(user)), ("clientId", JSONValue(clientId))]
+            [("user", JSONValue(user)), ("clientId", JSONValue(clientId)), ("ip", JSONValue(ip))]
         }
 
         func key(_ kind: QuotaKind) -> QuotaKey {
-            QuotaKey(kind, user: user ?? "", clientID: clientId ?? "")
+            QuotaKey(kind, user: user ?? "", clientID: clientId ?? "", ip: ip ?? "")
         }
     }
 
     struct SetQuota: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "set", abstract: "Set quotas for a user or client ID.")
+            commandName: "set", abstract: "Set quotas for a user, client ID or IP address.")
 
         @OptionGroup var entity: EntityOptions
         @Option(
@@ -46,18 +47,37 @@ package struct QuotaCommand: AsyncParsableCommand {
         @Option(help: ArgumentHelp("Fetch quota in bytes per second.", valueName: "bytes"))
         var fetch: ByteCount?
         @Option(help: "Request quota in requests per second.") var requests: Int64?
+        @Option(help: "Request time quota in percent of one thread.") var requestPercentage: Double?
+        @Option(help: "Partitions that may be created or deleted per second.") var mutations:
+            Double?
+        @Option(help: "New connections per second; only with --ip.") var connections: Int64?
         @OptionGroup var client: ClientOptions
         @OptionGroup var output: OutputOptions
 
+        private var limits: [(kind: QuotaKind, limit: QuotaLimit)] {
+            let integers: [QuotaKind: Int64?] = [
+                .produce: produce?.bytes, .fetch: fetch?.bytes, .requests: requests,
+                .connections: connections,
+            ]
+            let fractions: [QuotaKind: Double?] = [
+                .requestTime: requestPercentage, .mutations: mutations,
+            ]
+            return QuotaKind.allCases.compactMap { kind in
+                if case let value?? = integers[kind] { return (kind, .integer(value)) }
+                if case let value?? = fractions[kind] { return (kind, QuotaLimit(value)) }
+                return nil
+            }
+        }
+
         private var changes: [AccessChange] {
-            [(QuotaKind.produce, produce?.bytes), (.fetch, fetch?.bytes), (.requests, requests)]
-                .compactMap { kind, limit in limit.map { .quota(entity.key(kind), perSecond: $0) } }
+            limits.map { .quota(entity.key($0.kind), perSecond: $0.limit) }
         }
 
         func validate() throws {
-            guard !changes.isEmpty, requests ?? 1 > 0 else {
+            guard !limits.isEmpty, limits.allSatisfy({ $0.limit.value > 0 }) else {
                 throw ValidationError(
-                    "Specify a positive value for --produce, --fetch or --requests.")
+                    "Specify a positive value for --produce, --fetch, --requests, --request-percentage, --mutations "
+                        + "or --connections.")
             }
         }
 
@@ -65,13 +85,16 @@ package struct QuotaCommand: AsyncParsableCommand {
             try await client.alterAccess { _ in changes }
             printResult(
                 output.output, json: .object(entity.json + [("changed", .bool(true))]),
-                text: changes.map { "The \($0) per second" })
+                text: zip(limits, changes).map {
+                    "The \($1)" + ($0.kind == .requestTime ? "%" : " per second")
+                })
         }
     }
 
     struct Delete: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "delete", abstract: "Delete all quotas of a user or client ID.")
+            commandName: "delete", abstract: "Delete all quotas of a user, client ID or IP address."
+        )
 
         @OptionGroup var entity: EntityOptions
         @OptionGroup var client: ClientOptions
@@ -80,14 +103,14 @@ package struct QuotaCommand: AsyncParsableCommand {
         func run() async throws {
             try await client.alterAccess { current in
                 let key = entity.key(.requests)
-                guard
-                    current.quotas.contains(where: {
-                        $0.user.hasSameBytes(as: key.user) && $0.clientID == key.clientID
-                    })
-                else {
+                let kinds = current.quotas.filter {
+                    $0.user.hasSameBytes(as: key.user) && $0.clientID == key.clientID
+                        && $0.ip == key.ip
+                }.compactMap { QuotaKind(rawValue: $0.name) }
+                guard !kinds.isEmpty else {
                     throw CommandFailure("quota not found; see `millrace quota list`")
                 }
-                return QuotaKind.allCases.map { .quota(entity.key($0), perSecond: nil) }
+                return kinds.map { .quota(entity.key($0), perSecond: nil) }
             }
             printResult(
                 output.output, json: .object(entity.json + [("deleted", .bool(true))]),
@@ -103,17 +126,18 @@ package struct QuotaCommand: AsyncParsableCommand {
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
-            var table = Table("USER", "CLIENT", "QUOTA", "PER SECOND")
+            var table = Table("USER", "CLIENT", "QUOTA", "PER SECOND", "IP")
             var rows: [JSONValue] = []
             for quota in try await client.describeAccess().quotas {
                 let user = quota.user.isEmpty ? nil : quota.user
                 let id = quota.clientID.isEmpty ? nil : quota.clientID
-                table.add(user ?? "-", id ?? "-", quota.name, "\(quota.perSecond)")
+                let ip = quota.ip.isEmpty ? nil : quota.ip
+                table.add(user ?? "-", id ?? "-", quota.name, "\(quota.limit)", ip ?? "-")
                 rows.append(
                     .object([
                         ("user", JSONValue(user)), ("clientId", JSONValue(id)),
                         ("quota", .string(quota.name)),
-                        ("perSecond", .integer(quota.perSecond)),
+                        ("perSecond", .raw("\(quota.limit)")), ("ip", JSONValue(ip)),
                     ]))
             }
             printResult(

@@ -206,13 +206,17 @@ function quotaTable(page, quotas) {
       [
         [
           "Principal",
-          ({ user, clientId }) => [named("user", user), named("client", clientId)].filter(Boolean).join(" as "),
+          ({ user, clientId, ip }) =>
+            [named("user", user), named("client", clientId), named("address", ip)].filter(Boolean).join(" as "),
           "name",
         ],
         ["Quota", ({ name }) => kinds[name] ?? name],
         [
           "Limit per broker",
-          ({ name, perSecond }) => (name === "request_rate" ? `${count(perSecond)}/s` : rate(perSecond)),
+          ({ name, perSecond, fractionalLimit }) =>
+            name.endsWith("byte_rate")
+              ? rate(perSecond)
+              : `${fractionalLimit || count(perSecond)}${name === "request_percentage" ? "%" : "/s"}`,
           "number",
         ],
       ],

@@ -110,7 +110,8 @@ struct ClusterChangeBuilder: Sendable {
     mutating func add(_ record: MetadataRecord, image: MetadataImage) {
         switch record {
         case .featureLevel(let name, let level):
-            addEvent(.feature, "feature \(name) is at level \(level)")
+            addEvent(
+                .feature, "feature \(MetadataFeatures.publicName(of: name)) is at level \(level)")
         case .registerBroker(let broker): add(broker)
         case .unregisterBroker(let id, _):
             addEvent(.broker, "broker \(id) was unregistered", node: id)

@@ -43,7 +43,7 @@ extension AdminHandler {
             admin.describeFeatures(call)
         } response: { features in
             var response = WireDescribeFeaturesResponse()
-            response.features = features.map { WireFeatureDescription($0) }
+            response.features = features.map { WireFeatureDescription($0.withPublicName) }
             return response
         },
         AdminMethod("Admin/UpdateFeatures") {
@@ -54,15 +54,31 @@ extension AdminHandler {
                     .invalidRequest, "`updates` must name at least one feature")
             }
             let updates = request.updates.map {
-                FeatureUpdate(name: $0.name, level: $0.hasLevel ? $0.level : nil)
+                FeatureUpdate(
+                    name: MetadataFeatures.storedName(of: $0.name),
+                    level: $0.hasLevel ? $0.level : nil)
             }
-            admin.updateFeatures(updates, validateOnly: request.validateOnly, call)
+            // Release 0.9.0 sends the stored name, and looks for it in the response.
+            let usesStoredName = request.updates.contains {
+                $0.name == MetadataFeatures.metadataVersion
+            }
+            admin.updateFeatures(
+                updates, validateOnly: request.validateOnly,
+                call.converting { usesStoredName ? $0 : $0.map(\.withPublicName) })
         } response: { features in
             var response = WireUpdateFeaturesResponse()
             response.features = features.map { WireFeatureDescription($0) }
             return response
         },
     ]
+}
+
+extension FeatureDescription {
+    fileprivate var withPublicName: FeatureDescription {
+        var feature = self
+        feature.name = MetadataFeatures.publicName(of: name)
+        return feature
+    }
 }
 
 extension WireFeatureDescription {

@@ -44,8 +44,12 @@ package struct AdminHandler: Sendable {
     ) {
         for method in methods {
             router.serve(method.path) { call throws(Failure) in
-                try cluster.authorize(request: try method.decode(call).request, of: call.caller)
-                forwarder.forward(call)
+                let (request, caller) = (try method.decode(call).request, call.caller)
+                try cluster.authorize(request: request, of: caller)
+                let mutations = cluster.mutations(by: request)
+                if mutations > 0 { try cluster.usage.checkMutationQuota(of: caller) }
+                forwarder.forward(
+                    call, onSuccess: { cluster.usage.count(mutations: mutations, of: caller) })
             }
         }
     }

@@ -67,7 +67,7 @@ extension KafkaAdmin {
                 request.changes = try changes(item).map(\.wire)
                 request.validateOnly = validateOnly
                 let _: WireAlterAccessResponse = try await sendToController(
-                    "Access/AlterAccess", request, for: caller)
+                    "Access/AlterAccess", request, for: caller, as: operation)
                 failures.append(nil)
             } catch {
                 failures.append(error)

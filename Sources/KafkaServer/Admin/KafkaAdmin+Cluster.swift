@@ -1,6 +1,7 @@
 import Access
 import AdminProtos
 import BrokerServices
+import Configuration
 import Essentials
 import HashTreeCollections
 import KafkaWire
@@ -13,9 +14,39 @@ extension KafkaAdmin {
     private static let metadataTopic = "__cluster_metadata"
 
     func describeCluster(
-        _ request: Kafka.DescribeCluster.Request, for call: KafkaCall<Kafka.DescribeCluster>
-    ) {
-        call.respond(describe(request, for: call.caller))
+        _ request: Kafka.DescribeCluster.Request, _ context: KafkaContext
+    ) async -> Kafka.DescribeCluster.Response {
+        let caller = context.caller
+        var response = Kafka.DescribeCluster.Response()
+        do throws(Failure) {
+            switch (services.node, EndpointType(rawValue: request.endpointType)) {
+            case (.broker(let broker), .broker?):
+                response.controllerID = broker.metadata.adminBroker?.rawValue ?? -1
+                response.brokers = brokers(
+                    includingFenced: request.includeFencedBrokers, for: caller)
+            case (.controller(let quorum), .controller?):
+                try services.cluster.authorize(.describeCluster, of: caller)
+                response = describe(await quorum(), for: caller)
+            case (.broker, _):
+                throw Failure(
+                    .mismatchedEndpointType,
+                    "this is a broker; connect with --bootstrap-server (bootstrap.servers)")
+            case (.controller, _):
+                throw Failure(
+                    context.version == 0 ? .invalidRequest : .mismatchedEndpointType,
+                    "this is a controller; connect with --bootstrap-controller (bootstrap.controllers)"
+                )
+            }
+            response.clusterID = services.clusterID
+            if request.includeClusterAuthorizedOperations {
+                response.clusterAuthorizedOperations = services.cluster.visibility(for: caller)
+                    .operations(on: .cluster)
+            }
+        } catch {
+            (response.error, response.errorMessage) = error.kafkaError
+        }
+        response.endpointType = request.endpointType
+        return response
     }
 
     func describeQuorum(
@@ -70,12 +101,19 @@ extension KafkaAdmin {
         try services.cluster.authorize(wire.adminOperation, of: caller)
         wire.validateOnly = request.validateOnly
         for update in request.featureUpdates {
-            let isUnchanged = KafkaApiVersions.fixedFeatures.contains {
-                $0 == (update.feature, update.maxVersionLevel)
+            if let fixed = KafkaApiVersions.fixedFeatures.first(where: { $0.name == update.feature }
+            ) {
+                guard update.maxVersionLevel == fixed.level else {
+                    throw Failure(
+                        .invalidUpdateVersion,
+                        "\(fixed.name) is fixed at level \(fixed.level) in this release; only "
+                            + "\(MetadataFeatures.publicName) can be upgraded")
+                }
+                continue
             }
-            if isUnchanged { continue }
             var level = WireFeatureUpdate()
-            level.name = update.feature
+            // An active controller of release 0.9.0 knows only the stored name.
+            level.name = MetadataFeatures.storedName(of: update.feature)
             level.level = Int32(update.maxVersionLevel)
             wire.updates.append(level)
         }
@@ -85,28 +123,42 @@ extension KafkaAdmin {
         await spread.waitForAllBrokers()
     }
 
-    private func describe(
-        _ request: Kafka.DescribeCluster.Request, for caller: Caller
-    ) -> Kafka.DescribeCluster.Response {
-        typealias Response = Kafka.DescribeCluster.Response
-        guard request.endpointType == 1 else {
-            return Response(
-                error: .mismatchedEndpointType,
-                errorMessage: "this is a broker; controllers do not serve the Kafka protocol",
-                endpointType: request.endpointType, clusterID: services.metadata.clusterID)
+    private func brokers(includingFenced: Bool, for caller: Caller) -> [Kafka.DescribeCluster
+        .Response.Broker]
+    {
+        let brokers = metadata.brokers.values.filter { includingFenced || !$0.fenced }
+        return brokers.sorted { $0.id < $1.id }.map { $0.seen(by: caller) }.map {
+            .init(
+                brokerID: $0.id.rawValue, host: $0.host, port: Int32(clamping: $0.port),
+                rack: $0.rack, isFenced: $0.fenced)
         }
-        let brokers = metadata.brokers.values.filter { request.includeFencedBrokers || !$0.fenced }
-        return Response(
-            clusterID: services.metadata.clusterID,
-            controllerID: services.metadata.adminBroker?.rawValue ?? -1,
-            brokers: brokers.sorted { $0.id < $1.id }.map { $0.seen(by: caller) }.map {
-                Response.Broker(
-                    brokerID: $0.id.rawValue, host: $0.host, port: Int32(clamping: $0.port),
-                    rack: $0.rack, isFenced: $0.fenced)
-            },
-            clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
-                ? services.metadata.visibility(for: caller).operations(on: .cluster) : .min)
     }
+
+    /// Lists the controllers at the addresses that the caller can use (KIP-919).
+    private func describe(_ quorum: ControllerEndpoints, for caller: Caller)
+        -> Kafka.DescribeCluster.Response
+    {
+        var quorum = quorum
+        if caller.listener != configuration.nodeListenerName,
+            let own = configuration.advertisedListeners.first(where: { $0.name == caller.listener })
+        {
+            // The other controllers' addresses on this listener are unknown, so this one forwards all requests.
+            quorum = ControllerEndpoints(
+                leader: configuration.nodeID, addresses: [configuration.nodeID: own.endpoint])
+        }
+        return .init(
+            controllerID: quorum.leader?.rawValue ?? -1,
+            brokers: quorum.addresses.sorted { $0.key < $1.key }.map { id, address in
+                .init(
+                    brokerID: id.rawValue, host: address.host, port: Int32(clamping: address.port))
+            })
+    }
+}
+
+/// The kind of node that a `DescribeCluster` request asks for.
+private enum EndpointType: Int8 {
+    case broker = 1
+    case controller = 2
 }
 
 extension MetadataService {

@@ -205,10 +205,10 @@ extension KafkaAdmin {
 
     /// Returns all configs of this broker, dynamic and static.
     private func brokerConfigs(_ id: NodeID) throws(Failure) -> [KafkaConfig] {
-        guard id == services.metadata.local else {
+        guard id == configuration.nodeID else {
             throw Failure(
                 .invalidRequest,
-                "this is broker \(services.metadata.local); send the request to broker \(id)")
+                "this is broker \(configuration.nodeID); send the request to broker \(id)")
         }
         let image = metadata
         return configuration.settings.map { key, value, origin in

@@ -15,6 +15,7 @@ extension KafkaAdmin {
         _ resource: Kafka.IncrementalAlterConfigs.Request.Resource, validateOnly: Bool,
         for caller: Caller
     ) async throws(Failure) {
+        let services = try services.broker()
         try services.shareGroups.authorize(
             GroupAccess(.administer, resource.resourceName), of: caller)
         var request = WireConfigureQueueRequest.with { $0.group = resource.resourceName }

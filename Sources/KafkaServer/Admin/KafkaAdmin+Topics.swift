@@ -13,7 +13,12 @@ extension KafkaAdmin {
         _ request: Kafka.DeleteTopics.Request, _ context: KafkaContext
     ) async -> Kafka.DeleteTopics.Response {
         let named = request.topicNames.map { Kafka.DeleteTopics.Request.Topic(name: $0) }
-        return await delete(context.version >= 6 ? request.topics : named, for: context.caller)
+        let quota = KafkaMutationQuota(
+            Kafka.DeleteTopics.self, context, usage: services.cluster.usage)
+        var response = await delete(
+            context.version >= 6 ? request.topics : named, within: quota, for: context.caller)
+        response.throttleMilliseconds = quota.throttleMilliseconds
+        return response
     }
 
     func describeTopicPartitions(
@@ -22,12 +27,13 @@ extension KafkaAdmin {
     ) {
         call.respond(
             .init(to: request, in: metadata) {
-                services.metadata.visibility(for: call.caller).operations(on: .topic($0))
+                services.cluster.visibility(for: call.caller).operations(on: .topic($0))
             })
     }
 
     private func delete(
-        _ topics: [Kafka.DeleteTopics.Request.Topic], for caller: Caller
+        _ topics: [Kafka.DeleteTopics.Request.Topic], within quota: KafkaMutationQuota,
+        for caller: Caller
     ) async -> Kafka.DeleteTopics.Response {
         var response = Kafka.DeleteTopics.Response()
         // C12: topics are their ids. Resolve the names now: while the controller is slow, the client may time out,
@@ -42,10 +48,10 @@ extension KafkaAdmin {
                         .deleteTopic(name, isNamed: topic.topicID == .zero), of: caller)
                 }
                 guard let known else {
-                    if services.metadata.brokerStatus().isFenced {
+                    if await services.hasStaleMetadata() {
                         throw Failure(
                             .requestTimedOut,
-                            "this broker is fenced and its metadata may be stale; retry shortly"
+                            "this node has no contact with the active controller, so its metadata may be stale; retry shortly"
                         )
                     }
                     guard topic.topicID == .zero else {
@@ -55,6 +61,7 @@ extension KafkaAdmin {
                         .unknownTopicOrPartition, "there is no topic '\(topic.name ?? "")'")
                 }
                 entry.name = known.name
+                try quota.check()
                 var request = WireDeleteTopicRequest()
                 request.name = known.name
                 request.topicID = known.id.description
@@ -84,15 +91,18 @@ extension KafkaAdmin {
         // X8: topics that the caller may not describe are left out, so that the sum reveals nothing about them.
         let added = request.topics.reduce(0) { sum, topic in
             guard let known = image.topic(named: topic.name),
-                services.metadata.visibility(for: caller).includes(.topic(topic.name))
+                services.cluster.visibility(for: caller).includes(.topic(topic.name))
             else { return sum }
             return sum + max(0, Int(topic.partitionCount) - known.partitions.count)
         }
+        let quota = KafkaMutationQuota(
+            Kafka.CreatePartitions.self, context, usage: services.cluster.usage)
         let limitError = Failure(partitionsInRequest: added)
         for topic in request.topics where !Task.isCancelled {
             var entry = Kafka.CreatePartitions.Response.Result(name: topic.name)
             do throws(Failure) {
                 if let limitError { throw limitError }
+                if !request.validateOnly { try quota.check() }
                 var growth = WireCreatePartitionsRequest()
                 growth.name = topic.name
                 growth.partitions = topic.partitionCount
@@ -115,10 +125,13 @@ extension KafkaAdmin {
             }
             response.results.append(entry)
         }
+        response.throttleMilliseconds = quota.throttleMilliseconds
         await spread.waitForAllBrokers()
         return response
     }
+}
 
+extension KafkaReplicaAdmin {
     func deleteRecords(
         _ request: Kafka.DeleteRecords.Request, for call: KafkaCall<Kafka.DeleteRecords>
     ) {

@@ -168,7 +168,8 @@ final class BrokerComponents: @unchecked Sendable {
                 }, brokerStatus: status),
             partitions: markers.partitions,
             cluster: ClusterService(
-                metadata: metadata, forwarder: forwarder, authorizer: security.authorizer),
+                metadata: { [metadata] in metadata.current }, forwarder: forwarder,
+                security: security),
             logDirs: LogDirsService(
                 local: local, metadata: metadata, replicas: replicas,
                 authorizer: security.authorizer),
@@ -200,7 +201,8 @@ final class BrokerComponents: @unchecked Sendable {
             clusterID: properties.clusterID, local: configuration.nodeID,
             epoch: { [lifecycle] in lifecycle.epoch }, in: &router)
         let spread = MetadataPropagation(
-            local: configuration.nodeID, metadata: metadata, peers: peers, forwarder: forwarder)
+            local: configuration.nodeID, metadata: services.cluster.metadata, peers: peers,
+            forwarder: forwarder)
         AccessHandler.register(security, cluster: services.cluster, spread: spread, in: &router)
         HealthHandler(
             node: node, peers: peers, forwarder: forwarder,

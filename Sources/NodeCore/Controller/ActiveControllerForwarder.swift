@@ -20,8 +20,7 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
     private var client: RPCClient?
     private var eventLoop: any EventLoop { calls.eventLoop }
 
-    /// - Parameter leader: the quorum leader's address, unless it is this node; called on `eventLoop`, the control
-    ///   loop.
+    /// - Parameter leader: the quorum leader's address, or `nil` to wait; called on `eventLoop`, the control loop.
     package init(
         eventLoop: any EventLoop, credentials: CallCredentials = CallCredentials(), logger: Logger,
         leader: @escaping () -> Endpoint?
@@ -35,7 +34,10 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
     ///
     /// - Parameter serveHere: runs on the control loop before each attempt. If this node is now the active controller,
     ///   it serves the call and returns `true`.
-    package func forward(_ call: ServerCall, orServe serveHere: (@Sendable () -> Bool)? = nil) {
+    package func forward(
+        _ call: ServerCall, orServe serveHere: (@Sendable () -> Bool)? = nil,
+        onSuccess: (@Sendable () -> Void)? = nil
+    ) {
         let loop = call.eventLoop
         loop.preconditionInEventLoop()
         // Read here, since the call belongs to this loop.
@@ -52,6 +54,7 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
         }
         Self.run(on: eventLoop) { [calls] in
             calls.make(by: deadline, orServe: isDone, send: send) { result in
+                if case .success = result { onSuccess?() }
                 Self.run(on: loop) {
                     switch result {
                     case .success(let response): call.respond([response])

@@ -14,8 +14,11 @@ package protocol AdminRequest: Message, Sendable {
 }
 
 extension Authorizer {
-    package func require(request: any AdminRequest, of caller: Caller) throws(Failure) {
-        try require(request.adminOperation, of: caller)
+    /// - Parameter operation: replaces the request's own, where Kafka's API requires another permission.
+    package func require(
+        request: any AdminRequest, as operation: AdminOperation? = nil, of caller: Caller
+    ) throws(Failure) {
+        try require(operation ?? request.adminOperation, of: caller)
         guard let request = request as? WireAlterAccessRequest, !request.validateOnly else {
             return
         }

@@ -1,7 +1,7 @@
 import AdminProtos
 package import Essentials
 import HashTreeCollections
-import Metadata
+package import Metadata
 import RPC
 
 /// Waits for a metadata change to reach all brokers.
@@ -9,12 +9,12 @@ import RPC
 /// After a change, Kafka clients query any broker, and some fail if that broker has not applied the change yet.
 package struct MetadataPropagation: Sendable {
     package let local: NodeID
-    package let metadata: BrokerMetadata
+    package let metadata: @Sendable () -> MetadataImage
     package let peers: BrokerPeers
     package let forwarder: ActiveControllerForwarder
 
     package init(
-        local: NodeID, metadata: BrokerMetadata, peers: BrokerPeers,
+        local: NodeID, metadata: @escaping @Sendable () -> MetadataImage, peers: BrokerPeers,
         forwarder: ActiveControllerForwarder
     ) {
         self.local = local
@@ -27,17 +27,17 @@ package struct MetadataPropagation: Sendable {
     private static let timeout = Duration.seconds(2)
     private static let pollInterval = Duration.milliseconds(5)
 
-    /// Returns when all unfenced brokers have applied the currently committed metadata, or after the timeout.
+    /// Returns when this node and all unfenced brokers have applied the committed metadata, or after the timeout.
     package func waitForAllBrokers() async {
         let deadline = SystemClock.now + Self.timeout
         let committed: WireShowMetadataResponse? = try? await forwarder.call(
             MethodPath.showMetadata, WireShowMetadataRequest(), timeout: Self.timeout)
         guard let end = committed.map({ Offset($0.offset) }) else { return }
-        while metadata.current.nextOffset < end {
+        while metadata().nextOffset < end {
             guard await pause(before: deadline) else { return }
         }
         await withTaskGroup(of: Void.self) { group in
-            for broker in metadata.current.brokers.values
+            for broker in metadata().brokers.values
             where broker.id != local && !broker.fenced {
                 group.addTask { await wait(for: broker, toReach: end, before: deadline) }
             }

@@ -18,13 +18,42 @@ package final class ClientQuotaManager: Sendable {
     }
 
     /// Charges a request and, for a produce request, its size.
-    package func count(_ kind: QuotaKind, requestBytes: Int, of caller: Caller) {
+    ///
+    /// - Returns: whether the caller has a quota on request time, so that `count(time:of:)` is needed too.
+    package func count(_ kind: QuotaKind, requestBytes: Int, of caller: Caller) -> Bool {
         withLedger { ledger, image, now in
             ledger.charge(1, .requests, to: caller.name, in: image, now: now)
             if kind == .produce {
                 ledger.charge(requestBytes, kind, to: caller.name, in: image, now: now)
             }
+            return image.quota(.requestTime, for: caller.name) != nil
         }
+    }
+
+    /// Charges the time that the connection's event loop took to decode and start a request.
+    package func count(time: Duration, of caller: Caller) {
+        withLedger { ledger, image, now in
+            ledger.charge(Int(time.nanoseconds), .requestTime, to: caller.name, in: image, now: now)
+        }
+    }
+
+    /// Charges partitions that were created or deleted.
+    package func count(mutations: Int, of caller: Caller) {
+        guard mutations > 0, !caller.isNode else { return }
+        withLedger { ledger, image, now in
+            ledger.charge(mutations, .mutations, to: caller.name, in: image, now: now)
+        }
+    }
+
+    /// - Throws: `THROTTLING_QUOTA_EXCEEDED` if the caller has to wait before it creates or deletes partitions.
+    package func checkMutationQuota(of caller: Caller) throws(Failure) {
+        guard let throttle = throttle(.mutations, of: caller) else { return }
+        throw Failure(.throttlingQuotaExceeded, "this client has to wait \(throttle)")
+    }
+
+    /// Charges a new connection to its IP address, or returns `false` if it exceeds the quota.
+    package func admitConnection(from host: String) -> Bool {
+        withLedger { ledger, image, now in ledger.admitConnection(from: host, in: image, now: now) }
     }
 
     /// Charges fetched bytes, and returns the throttle for the next fetch.
@@ -57,4 +86,12 @@ package final class ClientQuotaManager: Sendable {
 
 extension Caller {
     fileprivate var name: ClientName { ClientName(user: principal.name, id: clientID ?? "") }
+}
+
+extension QuotaKey {
+    /// The quota's owner as a resource of the audit log.
+    package var auditName: String {
+        if !ip.isEmpty { return "ip:" + ip.truncated }
+        return user.isEmpty ? "client:" + clientID.truncated : ChangeAudit.user(user)
+    }
 }

@@ -71,7 +71,14 @@ extension Router {
             }
             call.throttleDescription = "\(throttle)"
         }
-        usage.count(kind, requestBytes: call.request.readableBytes, of: call.caller)
+        var handler = handler
+        if usage.count(kind, requestBytes: call.request.readableBytes, of: call.caller) {
+            handler = { [handler] call in
+                let start = SystemClock.now
+                handler(call)
+                usage.count(time: SystemClock.now - start, of: call.caller)
+            }
+        }
         let isThrottled = { usage.throttle(kind, of: call.caller) != nil }
         if kind == .fetch {
             call.onSend = { bytes in

@@ -106,16 +106,23 @@ package nonisolated struct WireQuota: Sendable {
   // methods supported on all messages.
 
   /// `user` and `client_id` are each a name, `*` for the default that applies to names without their own quota, or empty
-  /// to match any. At least one of them must be set.
+  /// to match any. At least one of them must be set, unless `ip` is.
   package var user: String = String()
 
   package var clientID: String = String()
 
-  /// producer_byte_rate, consumer_byte_rate or request_rate.
+  /// producer_byte_rate, consumer_byte_rate, request_rate, request_percentage, controller_mutation_rate or
+  /// connection_creation_rate.
   package var name: String = String()
 
-  /// 0 removes the quota.
+  /// 0 removes the quota, unless `fractional_limit` is set.
   package var perSecond: Int64 = 0
+
+  /// For connection_creation_rate only: an IP address, or `*` for the default per address.
+  package var ip: String = String()
+
+  /// Replaces `per_second` for a request_percentage or controller_mutation_rate that is not an integer.
+  package var fractionalLimit: Double = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -573,7 +580,7 @@ nonisolated extension WireUserRoles: SwiftProtobuf.Message, SwiftProtobuf._Messa
 
 nonisolated extension WireQuota: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Quota"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}user\0\u{3}client_id\0\u{1}name\0\u{3}per_second\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}user\0\u{3}client_id\0\u{1}name\0\u{3}per_second\0\u{1}ip\0\u{3}fractional_limit\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -585,6 +592,8 @@ nonisolated extension WireQuota: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
       case 2: try { try decoder.decodeSingularStringField(value: &self.clientID) }()
       case 3: try { try decoder.decodeSingularStringField(value: &self.name) }()
       case 4: try { try decoder.decodeSingularInt64Field(value: &self.perSecond) }()
+      case 5: try { try decoder.decodeSingularStringField(value: &self.ip) }()
+      case 6: try { try decoder.decodeSingularDoubleField(value: &self.fractionalLimit) }()
       default: break
       }
     }
@@ -603,6 +612,12 @@ nonisolated extension WireQuota: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
     if self.perSecond != 0 {
       try visitor.visitSingularInt64Field(value: self.perSecond, fieldNumber: 4)
     }
+    if !self.ip.isEmpty {
+      try visitor.visitSingularStringField(value: self.ip, fieldNumber: 5)
+    }
+    if self.fractionalLimit.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.fractionalLimit, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -611,6 +626,8 @@ nonisolated extension WireQuota: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
     if lhs.clientID != rhs.clientID {return false}
     if lhs.name != rhs.name {return false}
     if lhs.perSecond != rhs.perSecond {return false}
+    if lhs.ip != rhs.ip {return false}
+    if lhs.fractionalLimit != rhs.fractionalLimit {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

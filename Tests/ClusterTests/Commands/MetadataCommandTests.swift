@@ -139,7 +139,7 @@ extension ClusterTests {
                 let features = try await cluster.millrace("cluster", "features")
                 #expect(
                     features.split(separator: "\n").last?.split(separator: " ").prefix(2)
-                        == ["metadata.version", "7"], "\(features)")
+                        == ["millrace.metadata.version", "7"], "\(features)")
                 #expect(
                     try await cluster.millrace("cluster", "upgrade").contains("already 7"))
                 let tooHigh = try await cluster.failure("cluster", "upgrade", "--level", "9")

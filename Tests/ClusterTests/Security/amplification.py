@@ -24,7 +24,7 @@ IS_LONG = os.environ.get("LONG") == "1"
 # Enough for the broker to handle a request off the connection's event loop.
 COUNT = 20_000 if IS_LONG else 2_500
 # The Kafka APIs that call the controller once for each element.
-CALLS_CONTROLLER = re.compile(r"(Create|Delete)(Topics|Partitions|Acls) |\w+(Configs|Credentials) ")
+CALLS_CONTROLLER = re.compile(r"(Create|Delete)(Topics|Partitions|Acls) |\w+(Configs|Credentials) |AlterClientQuotas ")
 TICK = 1 / os.sysconf("SC_CLK_TCK")
 
 

@@ -38,7 +38,8 @@ def within(text, version):
 class KafkaAPI:
     """Encodes requests and decodes the error codes of responses, following Protocols/kafka/messages.txt."""
 
-    NUMBERS = {"bool": "?", "int8": "b", "int16": "h", "uint16": "H", "error": "h", "int32": "i", "int64": "q"}
+    NUMBERS = {
+        "bool": "?", "int8": "b", "int16": "h", "uint16": "H", "error": "h", "int32": "i", "int64": "q", "float64": "d"}
     VALUES = {
         "acks": -1, "resourceType": 2, "endpointType": 1, "sessionEpoch": -1, "replicaID": -1, "stateFilters": "Ongoing"}
 

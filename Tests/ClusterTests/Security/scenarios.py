@@ -18,6 +18,7 @@ import kafka
 from confluent_kafka import admin
 
 import contract
+from kafka_admin import controllers_serve_kafka_admin_clients, kafka_admin_clients_manage_quotas
 from secured import BROKERS, CONTROLLER, SecuredCluster, basic, certify, eventually
 
 RECORD = {"topic": "t", "records": [{"value": {"text": "x"}}]}

@@ -133,13 +133,26 @@ class SecuredCluster:
 
     @staticmethod
     def role(node):
-        return "controller" if node == CONTROLLER else "broker"
+        return "controller" if node >= CONTROLLER else "broker"
 
     def start(self, node):
         self.nodes[node] = subprocess.Popen(
             [self.binary, self.role(node), "--config", f"{node}.properties", "--parent-pipe", "0"],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=open(f"{node}.log", "a"))
         assert b"is ready" in self.nodes[node].stdout.readline(), self.log(node)
+
+    def add_observer(self, node):
+        """Starts another controller, which is not a voter."""
+        text = Path(f"{CONTROLLER}.properties").read_text()
+        self.ports[node] = dict(zip(self.ports[CONTROLLER], free_ports()))
+        values = dict(line.split("=", 1) for line in text.splitlines()) | {
+            "node.id": node, "log.dirs": Path(f"data-{node}").resolve(), "audit.log.file": f"{node}.audit",
+            "listeners": ",".join(f"{name}://{HOST}:{port}" for name, port in self.ports[node].items())}
+        Path(f"{node}.properties").write_text("".join(f"{key}={value}\n" for key, value in values.items()))
+        subprocess.run(
+            [self.binary, "storage", "format", "--config", f"{node}.properties", "--cluster-id", "secured",
+             "--no-initial-controllers"], check=True, stdout=subprocess.DEVNULL)
+        self.start(node)
 
     def restart(self, node):
         self.nodes[node].terminate()

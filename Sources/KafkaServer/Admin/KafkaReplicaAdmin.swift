@@ -4,8 +4,9 @@ import KafkaWire
 import NodeCore
 import Storage
 
-/// `DescribeLogDirs` and `AlterReplicaLogDirs`, which each broker serves for its own disks.
-extension KafkaAdmin {
+/// Handles the admin APIs that each broker serves for its own disks and replicas.
+struct KafkaReplicaAdmin: Sendable {
+    let services: Services
 
     func describeLogDirs(
         _ request: Kafka.DescribeLogDirs.Request, for call: KafkaCall<Kafka.DescribeLogDirs>
