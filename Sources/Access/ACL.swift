@@ -40,6 +40,23 @@ package struct ACL: Hashable, Sendable {
         self.denies = denies
     }
 
+    /// Compares IP addresses, of which Java writes `0:0:0:0:0:0:0:1` where the system writes `::1`.
+    func applies(toHost address: String) -> Bool {
+        if host == address { return true }
+        guard let groups = Self.groups(ofIPv6: address) else { return false }
+        return groups == Self.groups(ofIPv6: host)
+    }
+
+    private static func groups(ofIPv6 address: String) -> [UInt16?]? {
+        guard address.utf8.count <= 39, address.utf8.contains(UInt8(ascii: ":")) else { return nil }
+        let parts = address.split(separator: ":", omittingEmptySubsequences: false)
+        var groups = parts.filter { !$0.isEmpty }.map { UInt16($0, radix: 16) }
+        if let gap = parts.firstIndex(of: ""), groups.count < 8 {
+            groups.insert(contentsOf: [UInt16?](repeating: 0, count: 8 - groups.count), at: gap)
+        }
+        return groups.contains(nil) ? nil : groups
+    }
+
     func covers(_ wanted: AccessOperation) -> Bool {
         operation == .all || operation == wanted || !denies && operation.implies(wanted)
     }

@@ -84,7 +84,7 @@ package struct ACLSet: Equatable, Sendable {
             for principal in principals {
                 for rule in byPrincipal[principal] ?? []
                 where rule.covers(operation) && rule.principal.hasSameBytes(as: principal)
-                    && (rule.host == "*" || rule.host == host())
+                    && (rule.host == "*" || rule.applies(toHost: host()))
                 {
                     if rule.denies { return .rule(rule) }
                     match = .rule(rule)

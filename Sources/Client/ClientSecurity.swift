@@ -18,11 +18,9 @@ public struct ClientSecurity: Sendable {
     }
 
     /// No encryption and no authentication.
-    public static let plaintext = ClientSecurity(CallCredentials())
+    public static let plaintext = ClientSecurity(tls: nil, authentication: nil)
 
     private(set) var credentials: CallCredentials
-
-    private init(_ credentials: CallCredentials) { self.credentials = credentials }
 
     /// Enables TLS with the given PEM files, which are reloaded for each new connection.
     ///
@@ -35,18 +33,26 @@ public struct ClientSecurity: Sendable {
         caFile: String? = nil, certificateFile: String? = nil, keyFile: String? = nil,
         authentication: Authentication? = nil
     ) throws(MillraceError) {
-        credentials = CallCredentials()
+        let context: TLSContext
         do {
-            let context = try TLSContext(
+            context = try TLSContext(
                 .client(protocol: "h2"), caFile: caFile, certificate: certificateFile,
                 key: keyFile)
+        } catch {
+            throw MillraceError(error)
+        }
+        self.init(tls: context, authentication: authentication)
+    }
+
+    /// - Parameter context: `nil` to send the credentials unencrypted.
+    init(tls context: TLSContext?, authentication: Authentication?) {
+        credentials = CallCredentials()
+        if let context {
             credentials.tls = {
                 // During a rotation the files may not match; keep the previous ones then.
                 _ = try? context.reload()
                 return context
             }
-        } catch {
-            throw MillraceError(error)
         }
         switch authentication {
         case .password(let user, let password)?:

@@ -47,6 +47,7 @@ struct NodeProcess {
         } onStop: {
             continuation.yield(.stop(reason: $0))
         }
+        for notice in configuration.notices { logger.warning("\(notice)") }
         try checkDirectories()
         try checkPort()
         let node = try makeNode(configuration, metrics, logLevels, logger)

@@ -34,8 +34,9 @@ private func environmentVariable(_ name: String) -> String? {
 /// The TLS and authentication options of client commands, which override the profile.
 struct SecurityOptions: ParsableArguments {
     @Option(
+        name: [.long, .customLong("command-config")],
         help: ArgumentHelp(
-            "Client properties file with bootstrap servers and security settings. Defaults to $MILLRACE_PROFILE.",
+            "Client properties file, with the keys of Kafka's Java client or librdkafka. Defaults to $MILLRACE_PROFILE.",
             valueName: "file"), completion: .file())
     var profile: String?
 
@@ -95,6 +96,7 @@ struct SecurityOptions: ParsableArguments {
 /// The connection options of client commands.
 package struct ClientOptions: ParsableArguments {
     @Option(
+        name: [.long, .customLong("bootstrap-server")],
         help: ArgumentHelp(
             "Comma-separated bootstrap servers. Defaults to $MILLRACE_BOOTSTRAP, then the"
                 + " --profile file, then 127.0.0.1:9092.",

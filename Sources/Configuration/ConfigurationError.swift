@@ -15,7 +15,7 @@ package enum ConfigurationOrigin: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// An invalid node configuration, printed as one line with the location and the fix.
+/// An invalid node configuration, printed as one line per problem with the location and the fix.
 package enum ConfigurationError: Error, Hashable, Sendable {
     case unreadableFile(path: String, reason: String)
     /// A line or `--set` argument that is not of the form `key=value`.
@@ -26,6 +26,14 @@ package enum ConfigurationError: Error, Hashable, Sendable {
     case missingKey(String, fix: String)
     /// Settings that are valid individually but conflict, with the origin of the one to change.
     case conflict(at: ConfigurationOrigin, problem: String, fix: String)
+    /// A setting of Kafka that can neither be applied nor safely ignored.
+    case unsupportedKey(String, at: ConfigurationOrigin, advice: String)
+    case several([ConfigurationError])
+
+    /// Throws all of `problems` as one error, unless there are none.
+    static func report(_ problems: [ConfigurationError]) throws(ConfigurationError) {
+        if let first = problems.first { throw problems.count == 1 ? first : .several(problems) }
+    }
 }
 
 extension ConfigurationError: CustomStringConvertible {
@@ -38,7 +46,7 @@ extension ConfigurationError: CustomStringConvertible {
         case .unknownKey(let key, let origin, let nearest?):
             "\(origin): unknown key '\(key)'; did you mean '\(nearest)'?"
         case .unknownKey(let key, let origin, nil):
-            "\(origin): unknown key '\(key)'; remove it (`millrace config` lists every key)"
+            "\(origin): unknown key '\(key)'; `millrace config` lists every key"
         case .duplicateKey(let key, let origin, let firstLine):
             "\(origin): '\(key)' was already set in line \(firstLine); remove one of the two"
         case .invalidValue(let value, let key, let origin, let expected):
@@ -47,6 +55,11 @@ extension ConfigurationError: CustomStringConvertible {
             "\(key) is not set; \(fix)"
         case .conflict(let origin, let problem, let fix):
             "\(origin): \(problem); \(fix)"
+        case .unsupportedKey(let key, let origin, let advice):
+            "\(origin): \(key) can't be applied: \(advice) (see `millrace config import`)"
+        case .several(let problems):
+            "the configuration has \(problems.count) problems:"
+                + problems.map { "\n  \($0)" }.joined()
         }
     }
 }

@@ -33,7 +33,7 @@ package struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     /// Whether the endpoint has a specific host and port that clients can connect to.
     package var isReachable: Bool { !isWildcard && port > 0 }
 
-    /// The host to bind to, with an empty host replaced by `0.0.0.0`.
+    /// The host on which to test whether the port is free, with an empty host replaced by `0.0.0.0`.
     package var bindHost: String { host.isEmpty ? "0.0.0.0" : host }
 
     package var description: String {

@@ -1,4 +1,4 @@
-import Essentials
+package import Essentials
 
 /// Listeners and security.
 extension NodeConfiguration {
@@ -43,64 +43,116 @@ extension NodeConfiguration {
         self.clusterSecretFile != nil || !self.nodePrincipals.isEmpty
     }
 
-    func validateListeners() throws(ConfigurationError) {
+    /// The sorted names of the listeners that use TLS.
+    package var tlsListenerNames: [String] {
+        securityProtocols.filter(\.value.usesTLS).keys.sorted()
+    }
+
+    /// Returns the SASL mechanisms that a listener offers.
+    package func mechanisms(ofListener name: String) -> [SASLMechanism] {
+        let (listed, kind) = (forListener(name).saslMechanisms, securityProtocols[name])
+        // Secrets travel unencrypted only where the operator has asked for it.
+        let takesSecrets = kind?.usesTLS == true || kind == .saslPlaintext && !listed.isEmpty
+        return (listed.isEmpty ? SASLMechanism.allCases : listed).filter {
+            (takesSecrets || !$0.sendsSecret) && ($0 != .oauthBearer || self.jwksLocation != nil)
+        }
+    }
+
+    /// Returns the certificate principals that are nodes on a listener.
+    ///
+    /// There are none if its CA or mapping rules differ from the inter-node listener's, so that a CA for clients can't
+    /// issue a node's identity.
+    package func trustedNodes(onListener name: String) -> Set<Principal> {
+        let (own, nodes) = (forListener(name), forListener(nodeListenerName))
+        return own.tlsCAFile == nodes.tlsCAFile
+            && own.principalMappingRules == nodes.principalMappingRules
+            ? self.nodePrincipals : []
+    }
+
+    func validateListeners(_ check: inout ConfigurationCheck) {
         let names = self.listeners.map(\.name)
         for name in names {
-            try require(
+            check.require(
                 securityProtocols[name] != nil, "listeners",
                 "has no security protocol for \(name)",
                 "set listener.security.protocol.map=\(name):SSL, or PLAINTEXT, SASL_SSL or SASL_PLAINTEXT"
             )
         }
         let choice = "use one of \(names.joined(separator: ", "))"
-        try require(
+        check.require(
             names.contains(nodeListenerName), "inter.broker.listener.name", "names no listener",
             choice)
+        for setting in listenerSettings {
+            // A misspelled name would drop a protection. The map may also name the listeners of other nodes.
+            let name = ListenerKey(setting.name)?.listener ?? ""
+            check.require(
+                names.contains(name) || self.listenerProtocols[name] != nil, setting.name,
+                "names no listener", choice)
+        }
         for address in self.advertisedListeners {
-            try require(
+            check.require(
                 names.contains(address.name), "advertised.listeners",
                 "has \(address.name), which is not among listeners", choice)
-            try require(
+            check.require(
                 !address.endpoint.isWildcard, "advertised.listeners",
                 "must not contain a wildcard address",
                 "set advertised.listeners=\(address.name)://this-host:\(address.endpoint.port)")
         }
     }
 
-    func validateSecurity() throws(ConfigurationError) {
+    func validateSecurity(_ check: inout ConfigurationCheck) {
         let protocols = securityProtocols
         let nodeAuthenticationFix =
             "set cluster.secret.file or cluster.node.principals, the same on every node"
-        try require(
-            !protocols.values.contains(where: \.usesTLS)
-                || self.tlsCertificate != nil && self.tlsKey != nil,
-            "listeners", "includes a TLS listener, but no certificate is configured",
-            "set ssl.certificate.location and ssl.key.location")
-        try require(
-            self.clientCertificates == .disabled || self.tlsCAFile != nil, "ssl.client.auth",
-            "requires a CA certificate to verify clients", "set ssl.ca.location")
-        try require(
+        for name in protocols.keys.sorted() {
+            forListener(name).validateSecurity(ofListener: name, &check)
+        }
+        check.require(
             self.nodePrincipals.isEmpty
-                || self.clientCertificates != .disabled
+                || forListener(nodeListenerName).clientCertificates != .disabled
                     && protocols[nodeListenerName]?.usesTLS == true,
             "cluster.node.principals", "requires client certificates from other nodes",
             "use TLS for \(nodeListenerName), and set ssl.client.auth=requested")
-        try require(
+        check.require(
             authenticatesNodes || !protocols.values.contains(where: \.requiresSASL), "listeners",
             "includes a SASL listener, but any user could impersonate a node", nodeAuthenticationFix
         )
-        try require(
+        check.require(
             authenticatesNodes || self.authorization == .off, "authorization",
             "is ineffective while any client can impersonate a node", nodeAuthenticationFix)
-        try require(
+        check.require(
             self.requiresNodeAuthentication || self.authorization != .enforce,
             "cluster.node.authentication.required", "must not be false with authorization=enforce",
             "remove the setting")
-        try require(
+        check.require(
             self.jwksLocation == nil || !self.tokenAudiences.isEmpty,
             "sasl.oauthbearer.jwks.endpoint.url",
             "would accept tokens issued for other services",
             "set sasl.oauthbearer.expected.audience")
+    }
+
+    private func validateSecurity(ofListener name: String, _ check: inout ConfigurationCheck) {
+        let usesTLS = securityProtocols[name]?.usesTLS == true
+        let isRejected = { [rejected = check.rejected] (key: String) in
+            !rejected.isDisjoint(with: [key, ListenerKey(listener: name, key: key).name])
+        }
+        check.require(
+            !usesTLS || self.tlsCertificate != nil && self.tlsKey != nil
+                || isRejected("ssl.key.location"),
+            "listeners", "includes a TLS listener, but no certificate is configured",
+            "set ssl.certificate.location and ssl.key.location")
+        if usesTLS || tlsListenerNames.isEmpty {
+            check.require(
+                self.clientCertificates == .disabled || self.tlsCAFile != nil
+                    || isRejected("ssl.ca.location"),
+                "ssl.client.auth", at: origin(of: "ssl.client.auth"),
+                "requires a CA certificate to verify clients", "set ssl.ca.location")
+        }
+        check.require(
+            !self.saslMechanisms.contains(.oauthBearer) || self.jwksLocation != nil,
+            "sasl.enabled.mechanisms", at: origin(of: "sasl.enabled.mechanisms"),
+            "includes OAUTHBEARER, but no keys verify the tokens",
+            "set sasl.oauthbearer.jwks.endpoint.url")
     }
 }
 

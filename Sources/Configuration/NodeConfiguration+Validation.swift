@@ -30,99 +30,73 @@ extension NodeConfiguration {
         if !isSet("log.roll.ms") { self.segmentAge = .milliseconds(self.segmentHours * 3_600_000) }
     }
 
-    /// Validates required settings and the constraints between settings.
-    func validate() throws(ConfigurationError) {
-        try validateIdentity()
-        try validateQuorum()
-        try validateAddresses()
-        try validateSecurity()
-        try validateTimesAndSizes()
+    /// Returns the missing settings and the violated constraints between settings.
+    ///
+    /// - Parameter rejected: Keys whose values were invalid. Problems that only follow from that are omitted.
+    func problems(ignoring rejected: Set<String>) -> [ConfigurationError] {
+        var check = ConfigurationCheck(origins: origins, rejected: rejected)
+        validateIdentity(&check)
+        if rejected.isDisjoint(with: ["listeners", "listener.security.protocol.map"]) {
+            validateAddresses(&check)
+        }
+        validateSecurity(&check)
+        validateTimesAndSizes(&check)
+        return check.problems
     }
 
-    private func validateIdentity() throws(ConfigurationError) {
-        if origins["process.roles"] == nil {
-            throw .missingKey(
-                "process.roles", fix: "set process.roles=broker or process.roles=controller")
+    private func validateIdentity(_ check: inout ConfigurationCheck) {
+        let servers = "controller.quorum.bootstrap.servers"
+        check.requireKey("process.roles", "set process.roles=broker or process.roles=controller")
+        check.requireKey("node.id", "set node.id to a number that is unique in the cluster")
+        check.requireKey(servers, "list some controllers: \(servers)=c1:9093,c2:9093")
+        if self.role == .controller {
+            check.requireKey(
+                "listeners", "set listeners=PLAINTEXT://:9093, or another port, for a controller")
         }
-        if origins["node.id"] == nil {
-            throw .missingKey(
-                "node.id", fix: "set node.id to a number that is unique in the cluster")
-        }
-        if origins["controller.quorum.bootstrap.servers"] == nil {
-            throw .missingKey(
-                "controller.quorum.bootstrap.servers",
-                fix: "list some controllers: controller.quorum.bootstrap.servers=c1:9093,c2:9093")
-        }
-        if self.role == .controller, origins["listeners"] == nil {
-            throw .missingKey(
-                "listeners",
-                fix: "set listeners=PLAINTEXT://:9093, or another port, for a controller")
-        }
-        var seen: Set<String> = []
-        for directory in self.logDirectories where !seen.insert(directory).inserted {
-            throw .conflict(
-                at: origin(of: "log.dirs"), problem: "log.dirs lists \(directory) twice",
-                fix: "list every directory once")
-        }
+        check.requireDistinct(self.logDirectories, "log.dirs", "list every directory once")
+        check.requireDistinct(self.bootstrapServers, servers, "list every controller once")
     }
 
-    private func validateQuorum() throws(ConfigurationError) {
-        var servers: Set<Endpoint> = []
-        for server in self.bootstrapServers where !servers.insert(server).inserted {
-            throw .conflict(
-                at: origin(of: "controller.quorum.bootstrap.servers"),
-                problem: "controller.quorum.bootstrap.servers lists \(server) twice",
-                fix: "list every controller once")
+    private func validateAddresses(_ check: inout ConfigurationCheck) {
+        validateListeners(&check)
+        let advertised = self.advertisedListeners.first { $0.name == nodeListenerName }
+        if self.role == .controller, advertised?.endpoint.port == 0 {
+            check.add(
+                .conflict(
+                    at: origins["advertised.listeners"] ?? origin(of: "listeners"),
+                    problem: "controller \(self.nodeID) can't advertise port 0",
+                    fix: "choose a port, such as 9093"))
         }
     }
 
-    private func validateAddresses() throws(ConfigurationError) {
-        try validateListeners()
-        if self.role == .controller, self.advertisedListener.port == 0 {
-            throw .conflict(
-                at: origin(
-                    of: origins["advertised.listeners"] == nil
-                        ? "listeners" : "advertised.listeners"),
-                problem: "controller \(self.nodeID) can't advertise port 0",
-                fix: "choose a port, such as 9093")
-        }
-    }
-
-    private func validateTimesAndSizes() throws(ConfigurationError) {
-        try require(
+    private func validateTimesAndSizes(_ check: inout ConfigurationCheck) {
+        check.require(
             self.maxReplicaLag >= self.replicaFetchMaxWait,
             "replica.lag.time.max.ms", "must not be below replica.fetch.wait.max.ms",
             "raise it to \(self.replicaFetchMaxWait.milliseconds) or more")
-        try require(
+        check.require(
             self.brokerHeartbeatInterval * 2 <= self.brokerSessionTimeout,
             "broker.heartbeat.interval.ms",
             "must allow for one lost heartbeat within broker.session.timeout.ms",
             "use at most \(self.brokerSessionTimeout.milliseconds / 2)")
-        try require(
+        check.require(
             self.maxMessageBytes <= self.requestMaxBytes,
             "message.max.bytes", "must not be above socket.request.max.bytes",
             "use at most \(self.requestMaxBytes)")
-        try require(
+        check.require(
             self.maxMessageBytes <= self.segmentBytes,
             "message.max.bytes", "must not be above log.segment.bytes",
             "use at most \(self.segmentBytes)")
         let retentionKeys = ["log.retention.ms", "log.retention.minutes", "log.retention.hours"]
-        try require(
+        check.require(
             self.retention != .zero,
             retentionKeys.first { origins[$0] != nil } ?? "log.retention.ms",
             "must not be 0, which would delete all records", "use -1 for no limit")
         if let minimum = self.minInSyncReplicas, let factor = self.defaultReplicationFactor {
-            try require(
+            check.require(
                 minimum <= factor,
                 "min.insync.replicas", "must not be above default.replication.factor",
                 "use at most \(factor)")
         }
-    }
-
-    func require(
-        _ condition: Bool, _ key: String, _ problem: String, _ fix: String
-    ) throws(ConfigurationError) {
-        guard !condition else { return }
-        throw .conflict(at: origin(of: key), problem: "\(key) \(problem)", fix: fix)
     }
 }

@@ -12,6 +12,8 @@ package struct NodeConfiguration: Hashable, Sendable {
     private var texts: [String: String] = [:]
     /// The origin of each explicitly set value, by key.
     package private(set) var origins: [String: ConfigurationOrigin] = [:]
+    /// Messages about settings of Kafka that have no effect, for the node's log.
+    package internal(set) var notices: [String] = []
 
     /// Creates an unvalidated default configuration for tests and tools.
     package init(nodeID: NodeID = NodeID(-1), role: Role = .broker) {
@@ -36,7 +38,7 @@ package struct NodeConfiguration: Hashable, Sendable {
 extension NodeConfiguration {
     /// Loads and validates a configuration from a file, the environment and `key=value` overrides.
     ///
-    /// Later sources take precedence.
+    /// Later sources take precedence. Without a file, `KAFKA_*` variables take its place. The error lists all problems.
     /// - Parameter role: The role that the process was started with, which makes `process.roles` optional.
     package static func load(
         file: String?, environment: [String: String], overrides: [String], role: Role? = nil
@@ -53,32 +55,11 @@ extension NodeConfiguration {
         properties: String?, path: String, environment: [String: String], overrides: [String],
         role: Role? = nil
     ) throws(ConfigurationError) -> NodeConfiguration {
-        var configuration = NodeConfiguration()
-        if let properties {
-            var lines: [String: Int] = [:]
-            for entry in try PropertiesFile.parse(properties, path: path) {
-                let origin = ConfigurationOrigin.file(path: path, line: entry.line)
-                let name = Settings.aliases[entry.key] ?? entry.key
-                if let first = lines.updateValue(entry.line, forKey: name) {
-                    throw .duplicateKey(entry.key, at: origin, firstLine: first)
-                }
-                try configuration.set(entry.key, to: entry.value, from: origin)
-            }
-        }
-        try configuration.apply(environment: environment)
-        for argument in overrides {
-            let origin = ConfigurationOrigin.commandLine(argument: argument)
-            guard let separator = argument.firstIndex(of: "=") else {
-                throw .malformed(origin, text: argument)
-            }
-            try configuration.set(
-                argument[..<separator].trimmingWhitespace,
-                to: argument[argument.index(after: separator)...].trimmingWhitespace, from: origin)
-        }
-        if let role { try configuration.applyRole(role) }
-        configuration.deriveDefaults()
-        try configuration.validate()
-        return configuration
+        let loader = ConfigurationLoader(
+            properties: properties, path: path, environment: environment, overrides: overrides,
+            role: role)
+        try ConfigurationError.report(loader.problems)
+        return loader.configuration
     }
 
     /// All node configuration keys, in the order in which `millrace config` prints them.
@@ -89,7 +70,24 @@ extension NodeConfiguration {
         Self.keys.map { ($0, text(of: $0), origin(of: $0.name)) }
     }
 
-    private mutating func applyRole(_ role: Role) throws(ConfigurationError) {
+    /// The settings of single listeners, sorted by their full names.
+    package var listenerSettings: [(name: String, value: String, origin: ConfigurationOrigin)] {
+        texts.filter { ListenerKey($0.key) != nil }.sorted(by: <).map { ($0, $1, origin(of: $0)) }
+    }
+
+    /// Returns the configuration with a listener's `listener.name.NAME.` settings in place of the general ones.
+    package func forListener(_ listener: String) -> NodeConfiguration {
+        var result = self
+        for key in ListenerKey.supported {
+            let name = ListenerKey(listener: listener, key: key).name
+            guard let text = texts[name] else { continue }
+            result.texts[key] = text
+            result.origins[key] = origins[name]
+        }
+        return result
+    }
+
+    mutating func applyRole(_ role: Role) throws(ConfigurationError) {
         guard let origin = origins["process.roles"] else {
             return try set(
                 "process.roles", to: role.rawValue,
@@ -109,43 +107,22 @@ extension NodeConfiguration {
     package mutating func set(
         _ name: String, to value: String, from origin: ConfigurationOrigin
     ) throws(ConfigurationError) {
-        guard let key = Self.key(name) else {
+        guard let key = Self.definition(of: name) else {
             throw .unknownKey(
                 name, at: origin, nearest: nearest(to: name, among: Self.keys.map(\.name)))
         }
         guard let text = key.canonical(value) else {
             throw .invalidValue(value, key: name, at: origin, expected: key.form)
         }
-        texts[key.name] = text
-        origins[key.name] = origin
+        let stored = ListenerKey(name)?.name ?? key.name
+        texts[stored] = text
+        origins[stored] = origin
     }
 
-    private mutating func apply(environment: [String: String]) throws(ConfigurationError) {
-        // Sorted so that the reported error is deterministic.
-        for (variable, value) in environment.sorted(by: { $0.key < $1.key }) {
-            guard variable.hasPrefix("MILLRACE_"), !Self.isUnrelated(variable) else { continue }
-            let origin = ConfigurationOrigin.environment(variable: variable)
-            guard let key = Self.keysByVariable[variable] else {
-                throw .unknownKey(
-                    variable, at: origin,
-                    nearest: nearest(to: variable, among: Self.keys.map(\.environmentVariable)))
-            }
-            try set(key.name, to: value, from: origin)
-        }
-    }
-
-    /// Returns whether a `MILLRACE_` variable is something other than a node setting.
-    ///
-    /// Kubernetes sets `…_SERVICE_HOST`, `…_PORT_9092_TCP` and similar variables in every container if a service is
-    /// named "millrace".
-    private static func isUnrelated(_ variable: String) -> Bool {
-        [
-            "MILLRACE_BOOTSTRAP", "MILLRACE_DATA", "MILLRACE_PROFILE", "MILLRACE_PASSWORD",
-            "MILLRACE_PORT",
-        ].contains(variable)
-            || ["MILLRACE_SERVICE_", "MILLRACE_PORT_", "MILLRACE_TEST_"].contains {
-                variable.hasPrefix($0)
-            }
+    /// Returns the key that `name` sets for the node or for one listener.
+    static func definition(of name: String) -> ConfigurationKey? {
+        guard let scoped = ListenerKey(name) else { return key(name) }
+        return ListenerKey.supported.contains(scoped.key) ? key(scoped.key) : nil
     }
 
     /// Returns the key with the given name or alias, or `nil` if it is unknown.
@@ -156,7 +133,7 @@ extension NodeConfiguration {
             let aliases = Settings.aliases.filter { $0.value == key.name }.map(\.key)
             return ([key.name] + aliases).map { ($0, key) }
         })
-    private static let keysByVariable = Dictionary(
+    static let keysByVariable = Dictionary(
         uniqueKeysWithValues: keysByName.map {
             (ConfigurationKey.environmentVariable(for: $0.key), $0.value)
         })

@@ -22,8 +22,8 @@ package class NodeSettings: @unchecked Sendable {
         "listeners", .listeners, default: [ListenerAddress(Endpoint(host: "", port: 9092))],
         "PLAINTEXT://:9092 for a broker, required for a controller",
         documentation:
-            "The addresses to listen on. An empty host means all interfaces. The names PLAINTEXT, "
-            + "SSL, SASL_SSL and SASL_PLAINTEXT select the security protocol.")
+            "The addresses to listen on. An empty host means all IPv4 and IPv6 addresses. The names "
+            + "PLAINTEXT, SSL, SASL_SSL and SASL_PLAINTEXT select the security protocol.")
     /// After `load`, each listener has an entry without a wildcard; port 0 means the listener's bound port.
     package let advertisedListeners = Setting(
         "advertised.listeners", .listeners,
@@ -90,6 +90,16 @@ package class NodeSettings: @unchecked Sendable {
         documentation:
             "The rules that map a certificate subject to a user name. DEFAULT uses the whole "
             + "subject.")
+    package let minTLSVersion = Setting(
+        "ssl.min.protocol", .oneOf(["TLSv1.2", "TLSv1.3"]), default: "TLSv1.2",
+        documentation: "The oldest TLS version that is accepted.")
+    /// Empty if unset.
+    package let saslMechanisms = Setting(
+        "sasl.enabled.mechanisms", .mechanisms, default: [],
+        "all with TLS, and only SCRAM without",
+        documentation:
+            "The SASL mechanisms that clients may use. Listing PLAIN or OAUTHBEARER also enables it "
+            + "on SASL_PLAINTEXT listeners, where passwords and tokens then travel unencrypted.")
     package let clusterSecretFile = Setting(
         "cluster.secret.file", .optionalText("a file"), default: nil, "none",
         documentation:
@@ -115,6 +125,11 @@ package class NodeSettings: @unchecked Sendable {
     package let allowsEveryoneIfNoACLFound = Setting(
         "allow.everyone.if.no.acl.found", .boolean, default: false,
         documentation: "Whether all users may access a resource that has no ACL.")
+    package let allowsTopicDeletion = Setting(
+        "delete.topic.enable", .boolean, default: true,
+        documentation:
+            "Whether topics can be deleted. A deletion fails if this is false on the active "
+            + "controller or on the node that receives the request.")
     package let jwksLocation = Setting(
         "sasl.oauthbearer.jwks.endpoint.url", .optionalText("a file or an https URL"), default: nil,
         "none",

@@ -1,6 +1,6 @@
 /// Reads Java's `.properties` syntax, as far as Kafka's own files use it.
 ///
-/// Comments start with `#` or `!`; `=` or `:` separates key and value; an odd number of trailing
+/// Comments start with `#` or `!`; `=`, `:` or a space separates key and value; an odd number of trailing
 /// backslashes continues the line; `\t`, `\n`, `\r`, `\f` and `\uXXXX` are escapes, and a backslash
 /// before any other character stands for that character.
 package enum PropertiesFile {
@@ -11,10 +11,26 @@ package enum PropertiesFile {
         package var line: Int
     }
 
-    /// - Throws: `ConfigurationError.malformed` for a line without a separator or a key.
+    /// - Throws: `ConfigurationError.malformed` for each line without a separator or a key.
     package static func parse(
         _ text: String, path: String
     ) throws(ConfigurationError) -> [Entry] {
+        var problems: [ConfigurationError] = []
+        let entries = parse(text, path: path, problems: &problems)
+        try ConfigurationError.report(problems)
+        return entries
+    }
+
+    /// Returns the line that `parse` reads as this key and value.
+    static func line(_ key: String, _ value: String) -> String {
+        key + "="
+            + value.replacing("\\", with: "\\\\").split(whereSeparator: \.isNewline).joined(
+                separator: "\\n")
+    }
+
+    /// Returns the well-formed entries, and adds the other lines to `problems`.
+    static func parse(_ text: String, path: String, problems: inout [ConfigurationError]) -> [Entry]
+    {
         var entries: [Entry] = []
         var pending: (text: Substring, line: Int)?
         let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
@@ -33,8 +49,9 @@ package enum PropertiesFile {
             }
             pending = nil
             guard let entry = entry(of: logical.text, line: logical.line) else {
-                throw .malformed(
-                    .file(path: path, line: logical.line), text: String(logical.text))
+                problems.append(
+                    .malformed(.file(path: path, line: logical.line), text: String(logical.text)))
+                continue
             }
             entries.append(entry)
         }
@@ -45,7 +62,10 @@ package enum PropertiesFile {
         var key = ""
         var rest = text
         while let character = rest.popFirst() {
-            if character == "=" || character == ":" {
+            let isSpaceBeforeValue =
+                character.isBlank
+                && rest.first.map { !$0.isBlank && $0 != "=" && $0 != ":" } == true
+            if character == "=" || character == ":" || isSpaceBeforeValue {
                 let value = rest.drop(while: \.isBlank)
                 let trimmed = key.trimmingWhitespace
                 guard !trimmed.isEmpty else { return nil }

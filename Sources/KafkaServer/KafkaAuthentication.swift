@@ -109,11 +109,7 @@ final class KafkaAuthentication {
     }
 
     private func choose(_ mechanism: String, version: Int16) -> Kafka.SaslHandshake.Response {
-        var offered = ScramMechanism.allCases.map(\.name)
-        // These mechanisms send the secret itself, so they require TLS.
-        if authenticator.securityProtocol(of: caller).usesTLS {
-            offered += authenticator.tokens == nil ? ["PLAIN"] : ["PLAIN", "OAUTHBEARER"]
-        }
+        let offered = authenticator.mechanisms(for: caller).map(\.rawValue)
         let error: ErrorCode? =
             version == 0
             ? .unsupportedVersion : offered.contains(mechanism) ? nil : .unsupportedSaslMechanism

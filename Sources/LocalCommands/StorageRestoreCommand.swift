@@ -85,7 +85,7 @@ struct StorageRestoreCommand: AsyncParsableCommand {
                 switch error {
                 case .lost, .corrupt: lost.append(directory)
                 case .notFormatted: break
-                case .otherCluster, .otherNode, .otherVersion, .failed:
+                case .otherCluster, .otherNode, .otherVersion, .writtenByKafka, .failed:
                     throw CommandFailure("\(error)")
                 }
             }

@@ -1,4 +1,5 @@
 import Essentials
+import Glibc
 import Logging
 import NIOCore
 import Synchronization
@@ -54,19 +55,32 @@ final class ConnectionLimiter: Sendable {
     init(_ limits: PortLimits, logger: Logger) throws(Failure) {
         var hostLimits: [String: Int] = [:]
         for (host, limit) in limits.maxConnectionsByHost.sorted(by: <) {
-            guard let ip = (try? SocketAddress.makeAddressResolvingHost(host, port: 0))?.ipAddress
-            else {
+            let addresses = Self.addresses(of: host)
+            guard !addresses.isEmpty else {
                 throw Failure(
                     .invalidConfig,
                     "max.connections.per.ip.overrides names '\(host)', which cannot be resolved; "
                         + "correct it, or give the IP address")
             }
-            hostLimits[ip] = limit
+            for address in addresses { hostLimits[address] = limit }
         }
         self.hostLimits = hostLimits
         limit = limits.maxConnections
         defaultHostLimit = limits.maxConnectionsPerHost ?? .max
         self.logger = logger
+    }
+
+    /// Resolves all IPv4 and IPv6 addresses of a host, because it may connect from any of them.
+    private static func addresses(of host: String) -> [String] {
+        var list: UnsafeMutablePointer<addrinfo>?
+        guard getaddrinfo(host, nil, nil, &list) == 0, let list else { return [] }
+        defer { freeaddrinfo(list) }
+        return sequence(first: list) { $0.pointee.ai_next }.compactMap { entry -> String? in
+            guard let address = UnsafeRawPointer(entry.pointee.ai_addr) else { return nil }
+            return entry.pointee.ai_family == AF_INET6
+                ? SocketAddress(address.load(as: sockaddr_in6.self)).ipAddress
+                : SocketAddress(address.load(as: sockaddr_in.self)).ipAddress
+        }
     }
 
     var count: Int { state.withLock { $0.connections.count } }

@@ -1,4 +1,5 @@
 import Essentials
+import Glibc
 package import Logging
 package import NIOCore
 import NIOPosix
@@ -22,6 +23,7 @@ package final class Listener: Sendable {
     /// Binds to `host` and `port`, and serves connections on the event loops of `group`.
     ///
     /// - Parameters:
+    ///   - host: empty for all IPv4 and IPv6 addresses.
     ///   - name: the name in `listeners`, for ACLs and logs.
     ///   - outerHandler: a handler that every connection must pass first, such as TLS.
     ///   - handlers: the protocols to serve; the first that recognizes a connection gets it.
@@ -38,7 +40,7 @@ package final class Listener: Sendable {
     ) async throws -> Listener {
         let connections = try ConnectionLimiter(limits, logger: logger)
         let detector = ProtocolDetector(handlers: handlers)
-        let channel = try await ServerBootstrap(group: group)
+        let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.backlog, value: 1024)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
@@ -55,7 +57,21 @@ package final class Listener: Sendable {
                     try connection.detectProtocol(only: outerHandler)
                 }
             }
-            .bind(host: host, port: port).get()
+        var dualStack: (any Channel)?
+        if host.isEmpty {
+            do {
+                // SwiftNIO clears IPV6_V6ONLY, so this socket also accepts IPv4.
+                dualStack = try await bootstrap.bind(to: SocketAddress(ipAddress: "::", port: port))
+                    .get()
+            } catch let error as IOError where error.errnoCode != EADDRINUSE {
+                logger.debug(
+                    "IPv6 is unavailable; listening on IPv4 only", metadata: ["reason": "\(error)"])
+            }
+        }
+        let channel =
+            if let dualStack { dualStack } else {
+                try await bootstrap.bind(host: host.isEmpty ? "0.0.0.0" : host, port: port).get()
+            }
         return Listener(
             channel: channel, port: channel.localAddress?.port ?? port, connections: connections)
     }

@@ -138,6 +138,8 @@ extension Channel {
     fileprivate var peerName: String {
         guard let address = remoteAddress else { return "unknown" }
         guard let ip = address.ipAddress, let port = address.port else { return "\(address)" }
+        // An IPv4 client of a dual-stack listener has an IPv4-mapped address.
+        if ip.hasPrefix("::ffff:"), ip.contains(".") { return "\(ip.dropFirst(7)):\(port)" }
         return address.protocol == .inet6 ? "[\(ip)]:\(port)" : "\(ip):\(port)"
     }
 }

@@ -9,8 +9,21 @@ import Synchronization
 package final class TLSContext: Sendable {
     package enum Role: Sendable {
         /// - Parameter protocol: the ALPN name of the application protocol (RFC 7301).
-        case client(protocol: String)
+        case client(protocol: String, verifiesHost: Bool = true)
         case server(requestsCertificate: Bool, requiresCertificate: Bool)
+    }
+
+    /// Certificates or a private key in PEM format.
+    package enum Source: Sendable {
+        case file(String)
+        /// - Parameter name: the origin of the text, for errors.
+        case text(String, name: String)
+
+        fileprivate var name: String {
+            switch self {
+            case .file(let name), .text(_, let name): name
+            }
+        }
     }
 
     private struct Loaded {
@@ -32,7 +45,8 @@ package final class TLSContext: Sendable {
     private let logger: Logger?
     /// When a failed handshake with each server was last logged.
     private let logged = Mutex<[String: MonotonicTime]>([:])
-    private let paths: [String?]
+    private let sources: [Source?]
+    private let requiresTLS13: Bool
     // A lock, because connections start on all event loops; taken once per connection.
     private let loaded: Mutex<Loaded>
 
@@ -41,15 +55,28 @@ package final class TLSContext: Sendable {
     ///   - certificate: the local certificate, followed by any intermediate CA certificates.
     ///   - logger: logs a client's failed handshakes, at most once in ten seconds per server.
     /// - Throws: `INVALID_CONFIG` if the files cannot be read or do not match.
-    package init(
+    package convenience init(
         _ role: Role, caFile: String?, certificate: String? = nil, key: String? = nil,
-        logger: Logger? = nil
+        requiresTLS13: Bool = false, logger: Logger? = nil
     ) throws(Failure) {
-        let paths = [caFile, certificate, key]
-        loaded = Mutex(try Self.load(try Self.read(paths), from: paths, as: role))
+        try self.init(
+            role, trusting: caFile.map(Source.file), certificate: certificate.map(Source.file),
+            key: key.map(Source.file), requiresTLS13: requiresTLS13, logger: logger)
+    }
+
+    /// Creates a context from sources that need not be files.
+    package init(
+        _ role: Role, trusting roots: Source?, certificate: Source?, key: Source?,
+        requiresTLS13: Bool, logger: Logger? = nil
+    ) throws(Failure) {
+        let sources = [roots, certificate, key]
+        loaded = Mutex(
+            try Self.load(
+                try Self.read(sources), from: sources, as: role, requiresTLS13: requiresTLS13))
         self.role = role
         self.logger = logger
-        self.paths = paths
+        self.sources = sources
+        self.requiresTLS13 = requiresTLS13
     }
 
     /// The expiry of the certificate chain and of the CA certificates that are in use.
@@ -60,9 +87,9 @@ package final class TLSContext: Sendable {
     /// - Throws: as `init` does; the previous contents then stay in use.
     @discardableResult
     package func reload() throws(Failure) -> Bool {
-        let contents = try Self.read(paths)
+        let contents = try Self.read(sources)
         guard loaded.withLock({ $0.contents != contents }) else { return false }
-        let new = try Self.load(contents, from: paths, as: role)
+        let new = try Self.load(contents, from: sources, as: role, requiresTLS13: requiresTLS13)
         loaded.withLock { $0 = new }
         return true
     }
@@ -82,13 +109,13 @@ package final class TLSContext: Sendable {
         switch role {
         case .server:
             observer = HandshakeObserver(NIOSSLServerHandler(context: context), completion)
-        case .client:
+        case .client(_, let verifiesHost):
             // Server name indication takes neither an address nor a final dot (RFC 6066).
             let isAddress = (try? SocketAddress(ipAddress: host, port: 0)) != nil
             let name = isAddress ? nil : String(host.dropLast(host.hasSuffix(".") ? 1 : 0))
             observer = HandshakeObserver(
                 try NIOSSLClientHandler(context: context, serverHostname: name), completion)
-            observer.host = host
+            if verifiesHost { observer.host = host }
             let server = "\(host):\(channel.remoteAddress?.port ?? 0)"
             observer.onFailure = { self.log($0, with: server) }
         }
@@ -109,9 +136,10 @@ package final class TLSContext: Sendable {
             "TLS handshake failed", metadata: ["peer": "\(server)", "reason": "\(failure)"])
     }
 
-    private static func read(_ paths: [String?]) throws(Failure) -> [[UInt8]?] {
-        try paths.map { path throws(Failure) in
-            guard let path else { return nil }
+    private static func read(_ sources: [Source?]) throws(Failure) -> [[UInt8]?] {
+        try sources.map { source throws(Failure) -> [UInt8]? in
+            if case .text(let text, _) = source { return Array(text.utf8) }
+            guard let path = source?.name else { return nil }
             guard let data = FileManager.default.contents(atPath: path) else {
                 throw Failure(
                     .invalidConfig, "can't read \(path); check its name and its permissions")
@@ -121,8 +149,9 @@ package final class TLSContext: Sendable {
     }
 
     private static func load(
-        _ contents: [[UInt8]?], from paths: [String?], as role: Role
+        _ contents: [[UInt8]?], from sources: [Source?], as role: Role, requiresTLS13: Bool
     ) throws(Failure) -> Loaded {
+        let paths = sources.map { $0?.name }
         func parse<Value>(
             _ index: Int, _ what: String, _ read: ([UInt8]) throws -> Value
         ) throws(Failure) -> Value? {
@@ -142,14 +171,14 @@ package final class TLSContext: Sendable {
             throw Failure(.invalidConfig, "a certificate and its private key must both be set")
         }
         var configuration = TLSConfiguration.makeClientConfiguration()
-        configuration.minimumTLSVersion = .tlsv12
+        configuration.minimumTLSVersion = requiresTLS13 ? .tlsv13 : .tlsv12
         configuration.cipherSuites = "ECDHE+AESGCM:ECDHE+CHACHA20"
         // Every inner protocol delimits its own messages, so there is no need to wait for the peer's close_notify.
         configuration.shutdownTimeout = .milliseconds(100)
         configuration.certificateChain = (chain ?? []).map { .certificate($0) }
         configuration.privateKey = key.map { .privateKey($0) }
         switch role {
-        case .client(let name):
+        case .client(let name, _):
             configuration.applicationProtocols = [name]
             configuration.trustRoots = caCertificates.map { .certificates($0) } ?? .default
             // `HandshakeObserver` checks the name: NIOSSL would also accept a certificate for the resolved address.

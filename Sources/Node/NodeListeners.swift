@@ -12,8 +12,8 @@ struct NodeListeners: Sendable {
     private static let warningInterval = Duration.seconds(60)
 
     private(set) var all: [String: Listener] = [:]
-    /// `nil` if no listener has TLS.
-    let serverTLS: TLSContext?
+    /// The contexts of the TLS listeners.
+    let serverTLS: [TLSContext]
     let auditFile: AuditFile?
     private var backgroundTasks: [Task<Void, Never>] = []
 
@@ -22,10 +22,10 @@ struct NodeListeners: Sendable {
         _ configuration: NodeConfiguration, handlers: [any ProtocolHandler], security: NodeSecurity,
         memory: MemoryBudget, group: any EventLoopGroup, logger: Logger
     ) async throws {
-        serverTLS = security.serverTLS
+        serverTLS = configuration.tlsListenerNames.compactMap { security.serverTLS[$0] }
         let audit = security.authorizer.audit
         auditFile = audit.file
-        let tls = security.serverTLS.map { context in
+        let tls = security.serverTLS.mapValues { context in
             TLSHandler(context) {
                 security.authenticator.identify($0, subject: $1)
             } onFailure: {
@@ -34,32 +34,30 @@ struct NodeListeners: Sendable {
         }
         // An operator can always reach the controllers to correct a quota on new connections.
         let isExempt = configuration.role == .controller
-        var secured: [Listener] = []
         for address in configuration.listeners {
-            let usesTLS = configuration.securityProtocols[address.name]?.usesTLS == true
             do {
-                let listener = try await Listener.start(
-                    host: address.endpoint.bindHost, port: address.endpoint.port,
+                all[address.name] = try await Listener.start(
+                    host: address.endpoint.host, port: address.endpoint.port,
                     name: address.name,
-                    outerHandler: usesTLS ? tls : nil, handlers: handlers,
-                    limits: PortLimits(configuration),
+                    outerHandler: tls[address.name], handlers: handlers,
+                    limits: PortLimits(configuration.forListener(address.name)),
                     memory: memory,
                     admitsHost: { isExempt || security.usage.admitConnection(from: $0) },
                     group: group, logger: logger)
-                all[address.name] = listener
-                if usesTLS { secured.append(listener) }
             } catch {
                 await stop(grace: .zero)
                 throw error
             }
         }
         backgroundTasks.append(Task { await memory.trimHeapAfterOverloads() })
-        if let context = security.serverTLS {
-            startPeriodicTask("the TLS certificates", logger) { [secured] in
-                try security.credentials.tls?().reload()
+        for name in configuration.tlsListenerNames {
+            guard let context = security.serverTLS[name], let listener = all[name] else { continue }
+            let client = name == configuration.nodeListenerName ? security.credentials.tls?() : nil
+            startPeriodicTask("the TLS certificates", logger) {
+                try client?.reload()
                 guard try context.reload() else { return }
-                logger.notice("reloaded the TLS certificates")
-                for listener in secured { listener.renewConnections() }
+                logger.notice("reloaded the TLS certificates", metadata: ["listener": "\(name)"])
+                listener.renewConnections()
             }
         }
         if let keys = security.authenticator.tokens?.keys {

@@ -33,6 +33,15 @@ import Testing
         #expect(isAllowed("root", .read, "shop-cards"))
     }
 
+    @Test mutating func anIPv6HostMatchesInJavasSpelling() {
+        add("User:a", .read, "t", host: "fd00:0:0:0:0:0:0:2")
+        add("User:a", .read, "t", host: "0:0:0:0:0:0:0:1")
+        let allowed = ["fd00::2", "::1", "fd00:2::", "::"].map {
+            policy.decide(.read, .init(.topic("t")), user: "a", host: $0, in: image).allows
+        }
+        #expect(allowed == [true, true, false, false])
+    }
+
     @Test mutating func allowImpliesDescribeAndDenyDoesNot() {
         add("User:a", .write, "t")
         add("User:a", .read, "t", denies: true)

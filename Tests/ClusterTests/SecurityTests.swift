@@ -12,7 +12,7 @@ extension ClusterTests {
             "rules_decide_and_denials_explain", "quotas_slow_and_say_whose_they_are",
             "limits_count_against_the_client_of_a_forwarded_request",
             "new_certificates_and_restarts_cost_no_record", "denials_can_be_logged_only",
-            "what_waits_ends_with_its_access",
+            "what_waits_ends_with_its_access", "kafka_configuration_files_keep_their_protections",
             "identities_are_exact_and_failures_are_audited",
         ])
         func scenario(_ name: String) async throws {

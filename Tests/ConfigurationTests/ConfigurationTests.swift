@@ -214,9 +214,8 @@ private func errorMessage(
             errorMessage(broker + "brokr.rack=a")
                 == "a.properties:4: unknown key 'brokr.rack'; did you mean 'broker.rack'?")
         #expect(
-            errorMessage(broker + "zookeeper.connect=a")
-                == "a.properties:4: unknown key 'zookeeper.connect'; remove it "
-                + "(`millrace config` lists every key)")
+            errorMessage(broker + "my.plugin=a")
+                == "a.properties:4: unknown key 'my.plugin'; `millrace config` lists every key")
         #expect(
             errorMessage(broker, environment: ["MILLRACE_FLUSH_M": "1"])
                 == "environment variable MILLRACE_FLUSH_M: unknown key 'MILLRACE_FLUSH_M'; "
@@ -259,8 +258,8 @@ private func errorMessage(
     func anInvalidValueErrorNamesTheValidValues(setting: String, expected: String) {
         let parts = setting.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         #expect(
-            errorMessage(setting + "\n")
-                == "a.properties:1: \(parts[0]) can't be '\(parts[1])'; use \(expected)")
+            errorMessage(broker, set: [setting])
+                == "--set \(setting): \(parts[0]) can't be '\(parts[1])'; use \(expected)")
     }
 
     @Test func aLineWithoutAValueAndASettingGivenTwiceAreRefused() {
@@ -276,8 +275,8 @@ private func errorMessage(
     }
 
     @Test func settingsWithoutADefaultAreRequired() {
-        #expect(errorMessage("node.id=1").hasPrefix("process.roles is not set; set "))
-        #expect(errorMessage("process.roles=broker").hasPrefix("node.id is not set; set "))
+        #expect(errorMessage("node.id=1").contains("process.roles is not set; set "))
+        #expect(errorMessage("process.roles=broker").contains("node.id is not set; set "))
         #expect(
             errorMessage("process.roles=broker\nnode.id=1")
                 .hasPrefix("controller.quorum.bootstrap.servers is not set; list "))

@@ -7,9 +7,10 @@ import Essentials
 package struct ConfigCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "config",
-        abstract: "List configuration keys, and manage dynamic configs.",
+        abstract: "List configuration keys, import Kafka's, and manage dynamic configs.",
         subcommands: [
             ConfigKeysCommand.self, ConfigDescribeCommand.self, ConfigAlterCommand.self,
+            ConfigImportCommand.self,
         ], defaultSubcommand: ConfigKeysCommand.self)
 }
 
@@ -58,16 +59,20 @@ struct ConfigKeysCommand: AsyncParsableCommand {
     }
 
     private func listSettings(of configuration: NodeConfiguration) {
-        let json = configuration.settings.map { key, value, origin in
+        for notice in configuration.notices { printError(notice) }
+        let settings =
+            configuration.settings.map { (name: $0.key.name, value: $0.value, origin: $0.origin) }
+            + configuration.listenerSettings
+        let json = settings.map { name, value, origin in
             JSONValue.object([
-                ("name", .string(key.name)), ("value", .string(value)),
+                ("name", .string(name)), ("value", .string(value)),
                 ("origin", .string("\(origin)")),
             ])
         }
         printResult(
             output.output, json: .object([("settings", .array(json))]),
-            text: configuration.settings.map { key, value, origin in
-                "\(key.name)=\(value)  (\(origin))"
+            text: settings.map { name, value, origin in
+                "\(name)=\(value)  (\(origin))"
             })
     }
 

@@ -87,9 +87,11 @@ package enum AccessHandler {
             }
         response.authorization = access.mode.rawValue
         response.authenticationRequired = authenticator.requiresAuthentication(caller)
-        if authenticator.securityProtocol(of: caller).usesTLS {
-            response.authenticationMethods =
-                authenticator.tokens == nil ? ["password"] : ["password", "token"]
+        if authenticator.acceptsPassword(from: caller) {
+            response.authenticationMethods.append("password")
+        }
+        if authenticator.acceptsToken(from: caller) {
+            response.authenticationMethods.append("token")
         }
         if !response.authenticationRequired {
             response.clusterOperations = access.clusterOperations(of: caller).map(\.name)

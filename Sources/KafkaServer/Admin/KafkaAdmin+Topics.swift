@@ -18,6 +18,11 @@ extension KafkaAdmin {
         var response = await delete(
             context.version >= 6 ? request.topics : named, within: quota, for: context.caller)
         response.throttleMilliseconds = quota.throttleMilliseconds
+        // Clients know this error from version 3 (KIP-322).
+        for index in response.topics.indices
+        where context.version < 3 && response.topics[index].error == .topicDeletionDisabled {
+            response.topics[index].error = .invalidRequest
+        }
         return response
     }
 

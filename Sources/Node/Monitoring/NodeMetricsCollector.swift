@@ -13,7 +13,7 @@ final class NodeMetricsCollector: Sendable {
     private struct Sources {
         var calls: [CallMeters] = []
         var listeners: [Listener] = []
-        var tls: TLSContext?
+        var tls: [TLSContext] = []
         var audit: AuditFile?
     }
 
@@ -57,7 +57,13 @@ final class NodeMetricsCollector: Sendable {
         }
     }
 
-    private var certificates: [TLSContext.Expiry] { sources.withLock { $0.tls }?.expiries ?? [] }
+    private var certificates: [TLSContext.Expiry] {
+        // Listeners usually share their files.
+        var paths: Set<String> = []
+        return sources.withLock { $0.tls }.flatMap(\.expiries).sorted { $0.time < $1.time }.filter {
+            paths.insert($0.path).inserted
+        }
+    }
 
     /// The health findings of the process.
     var problems: [String] {

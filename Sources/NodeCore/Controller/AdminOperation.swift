@@ -29,6 +29,13 @@ extension Authorizer {
             try requireCreation(ofTopic: name, of: caller)
         case .deleteTopic(let name, let isNamed):
             try require(.delete, .topic(name), isNamed: isNamed, of: caller)
+            // Both the node that the client called and the active controller check this.
+            guard allowsTopicDeletion else {
+                throw Failure(
+                    .topicDeletionDisabled,
+                    "topic deletion is disabled; to allow it, restart the nodes with delete.topic.enable=true"
+                )
+            }
         case .createPartitions(let topic):
             try require(.alter, .topic(topic), of: caller)
         case .describeConfigs(let topic):

@@ -23,6 +23,13 @@ package final class Authenticator: Sendable {
         var verifiedTokens = VerifiedTokens()
     }
 
+    /// How the clients of one listener authenticate.
+    private struct ListenerPolicy {
+        var mechanisms: [SASLMechanism]
+        var mapping: PrincipalMapping
+        var nodePrincipals: Set<Principal>
+    }
+
     private static let maxGuesses = 10_000
 
     /// `nil` if token authentication is disabled.
@@ -31,8 +38,7 @@ package final class Authenticator: Sendable {
     package let authenticatesNodes: Bool
     private let authorizer: Authorizer
     private let protocols: [String: SecurityProtocol]
-    private let mapping: PrincipalMapping
-    private let nodePrincipals: Set<Principal>
+    private let listeners: [String: ListenerPolicy]
     private let secretHashes: [[UInt8]]
     /// The fallback until the metadata has an `AccessImage.saltKey`.
     private let saltKey: [UInt8]
@@ -45,8 +51,13 @@ package final class Authenticator: Sendable {
     init(_ configuration: NodeConfiguration, authorizer: Authorizer) throws {
         self.authorizer = authorizer
         protocols = configuration.securityProtocols
-        mapping = try PrincipalMapping(configuration.principalMappingRules ?? "DEFAULT")
-        nodePrincipals = configuration.nodePrincipals
+        listeners = try configuration.listeners.map(\.name).reduce(into: [:]) { policies, name in
+            policies[name] = ListenerPolicy(
+                mechanisms: configuration.mechanisms(ofListener: name),
+                mapping: try PrincipalMapping(
+                    configuration.forListener(name).principalMappingRules ?? "DEFAULT"),
+                nodePrincipals: configuration.trustedNodes(onListener: name))
+        }
         let secrets = try configuration.clusterSecretFile.map(ClusterSecrets.read) ?? []
         secretHashes = secrets.map { Digest.sha256.hash(Array($0.utf8)) }
         saltKey = secrets.first.map(ScramCredential.saltKey(fromSecret:)) ?? .random(count: 32)
@@ -67,6 +78,21 @@ package final class Authenticator: Sendable {
         protocols[caller.listener] ?? .plaintext
     }
 
+    /// Returns the SASL mechanisms that the caller's listener offers.
+    package func mechanisms(for caller: Caller) -> [SASLMechanism] {
+        listeners[caller.listener]?.mechanisms ?? []
+    }
+
+    /// Returns whether the caller may use HTTP Basic, which stands in for SCRAM only over TLS.
+    package func acceptsPassword(from caller: Caller) -> Bool {
+        let usesTLS = securityProtocol(of: caller).usesTLS
+        return mechanisms(for: caller).contains { $0 == .plain || usesTLS && !$0.sendsSecret }
+    }
+
+    package func acceptsToken(from caller: Caller) -> Bool {
+        mechanisms(for: caller).contains(.oauthBearer)
+    }
+
     /// Returns whether the caller must present a password or token before it is served.
     package func requiresAuthentication(_ caller: Caller) -> Bool {
         (caller.authentication == .unauthenticated || caller.authentication == .certificate)
@@ -77,7 +103,8 @@ package final class Authenticator: Sendable {
 
     /// Maps the subject of a certificate that TLS has verified to a principal.
     package func identify(_ caller: Caller, subject: String) -> Caller {
-        guard let user = mapping.user(of: subject) else {
+        guard let policy = listeners[caller.listener], let user = policy.mapping.user(of: subject)
+        else {
             audit.authenticationFailed(
                 caller, by: "certificate",
                 "ssl.principal.mapping.rules does not map the subject '\(subject.truncated)' to a user, so the "
@@ -86,7 +113,7 @@ package final class Authenticator: Sendable {
             return caller
         }
         return caller.authenticated(
-            as: user, by: nodePrincipals.contains(user) ? .node : .certificate)
+            as: user, by: policy.nodePrincipals.contains(user) ? .node : .certificate)
     }
 
     /// Authenticates a user by password.
@@ -279,12 +306,24 @@ extension Authenticator: CallAuthenticator {
         let words = authorization.split(separator: " ", maxSplits: 1).map(String.init)
         let (scheme, value) = (words.first?.lowercased(), words.last ?? "")
         if scheme == "node" { return try identify(caller, secret: value) }
-        guard securityProtocol(of: caller).usesTLS else {
+        let isEnabled =
+            scheme == "bearer" ? acceptsToken(from: caller) : acceptsPassword(from: caller)
+        guard isEnabled || securityProtocol(of: caller).usesTLS else {
             // With authorization off, the header may be meant for a proxy in front of this node.
             if authorizer.mode == .off, !requiresAuthentication(caller) { return caller }
             let failure = Failure(
                 .unsupportedSaslMechanism,
-                "passwords and tokens are accepted only over TLS; use a TLS listener")
+                "passwords and tokens are accepted only over TLS; use a TLS listener, or enable "
+                    + "PLAIN or OAUTHBEARER for a SASL_PLAINTEXT listener in sasl.enabled.mechanisms"
+            )
+            throw audited(failure, of: caller, by: "none")
+        }
+        // Without a key set, the token check has the more precise error.
+        guard isEnabled || scheme == "bearer" && tokens == nil else {
+            let failure = Failure(
+                .unsupportedSaslMechanism,
+                "sasl.enabled.mechanisms excludes this authentication method on this listener; use a "
+                    + (scheme == "bearer" ? "password" : "token"))
             throw audited(failure, of: caller, by: "none")
         }
         if scheme == "bearer" { return try identify(caller, token: value) }

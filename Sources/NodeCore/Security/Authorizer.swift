@@ -14,6 +14,7 @@ import Synchronization
 package final class Authorizer: Sendable {
     package let mode: NodeConfiguration.Authorization
     let policy: AccessPolicy
+    let allowsTopicDeletion: Bool
     package let audit: AuditLog
     // A lock, because the control loop replaces the value that all loops read.
     private let published = Mutex<AccessImage?>(nil)
@@ -24,6 +25,7 @@ package final class Authorizer: Sendable {
         _ configuration: NodeConfiguration = .defaults, logger: Logger = Logger(label: "access")
     ) {
         mode = configuration.authorization
+        allowsTopicDeletion = configuration.allowsTopicDeletion
         policy = AccessPolicy(
             superUsers: configuration.superUsers,
             allowsUnprotected: configuration.allowsEveryoneIfNoACLFound

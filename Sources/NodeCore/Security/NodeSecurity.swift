@@ -11,8 +11,8 @@ package struct NodeSecurity: Sendable {
     package let usage: ClientQuotaManager
     /// The credentials for requests to other nodes.
     package let credentials: CallCredentials
-    /// `nil` if no listener has TLS.
-    package let serverTLS: TLSContext?
+    /// The context of each TLS listener, by name.
+    package let serverTLS: [String: TLSContext]
 
     /// - Throws: if a configured file is unusable.
     package init(_ configuration: NodeConfiguration, logger: Logger) throws {
@@ -26,12 +26,15 @@ package struct NodeSecurity: Sendable {
                 "other users can read or write the cluster secret file; restrict it to its owner with chmod 600",
                 metadata: ["path": "\(path)"])
         }
-        let role = TLSContext.Role.server(
-            requestsCertificate: configuration.clientCertificates != .disabled,
-            requiresCertificate: configuration.clientCertificates == .required)
-        serverTLS =
-            configuration.securityProtocols.values.contains(where: \.usesTLS)
-            ? try TLSContext(role, configuration) : nil
+        var contexts: [String: TLSContext] = [:]
+        for name in configuration.tlsListenerNames {
+            let settings = configuration.forListener(name)
+            let role = TLSContext.Role.server(
+                requestsCertificate: settings.clientCertificates != .disabled,
+                requiresCertificate: settings.clientCertificates == .required)
+            contexts[name] = try TLSContext(role, settings)
+        }
+        serverTLS = contexts
     }
 }
 
@@ -42,7 +45,9 @@ extension CallCredentials {
     package init(ofNode configuration: NodeConfiguration, logger: Logger? = nil) throws {
         self.init()
         if configuration.securityProtocols[configuration.nodeListenerName]?.usesTLS == true {
-            let context = try TLSContext(.client(protocol: "h2"), configuration, logger: logger)
+            let context = try TLSContext(
+                .client(protocol: "h2"), configuration.forListener(configuration.nodeListenerName),
+                logger: logger)
             tls = { context }
         }
         if let secret = try configuration.clusterSecretFile.map(ClusterSecrets.read)?.first {
@@ -59,6 +64,7 @@ extension TLSContext {
         try self.init(
             role, caFile: configuration.tlsCAFile,
             certificate: configuration.tlsCertificate,
-            key: configuration.tlsKey, logger: logger)
+            key: configuration.tlsKey, requiresTLS13: configuration.minTLSVersion == "TLSv1.3",
+            logger: logger)
     }
 }

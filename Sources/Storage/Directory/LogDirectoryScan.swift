@@ -68,7 +68,7 @@ extension MetaPropertiesError {
         switch self {
         case .notFormatted, .lost, .corrupt: true
         case .failed(_, _, let code): FileError.isDiskFault(code)
-        case .otherCluster, .otherNode, .otherVersion: false
+        case .otherCluster, .otherNode, .otherVersion, .writtenByKafka: false
         }
     }
 }

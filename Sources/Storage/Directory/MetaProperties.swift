@@ -110,6 +110,8 @@ package struct MetaProperties: Hashable, Sendable {
     static func parse(
         _ bytes: [UInt8], path: String
     ) throws(MetaPropertiesError) -> MetaProperties {
+        // Kafka's file has the same keys, after an empty comment and one with the date.
+        if bytes.starts(with: "#\n#".utf8) { throw .writtenByKafka(path: path) }
         guard let (content, _) = checksum.content(of: bytes) else {
             throw .corrupt(
                 path: path, reason: "wrong checksum; remove that line to accept the file as it is")
@@ -217,6 +219,7 @@ package enum MetaPropertiesError: Error, Hashable, Sendable {
     case otherCluster(directory: String, found: String, expected: String)
     case otherNode(directory: String, found: NodeID, expected: NodeID)
     case otherVersion(path: String, version: String)
+    case writtenByKafka(path: String)
     /// The file is corrupt or malformed.
     case corrupt(path: String, reason: String)
     /// A system call failed; `code` is its `errno`.
@@ -243,6 +246,9 @@ extension MetaPropertiesError: CustomStringConvertible {
         case .otherVersion(let path, let version):
             "\(path) has version \(version.prefix(20)), but only version 1 is supported; "
                 + "use the release that wrote it"
+        case .writtenByKafka(let path):
+            "\(path) was written by Kafka, whose data directories Millrace can't take over; "
+                + "use an empty directory, and copy the topics with MirrorMaker 2"
         case .corrupt(let path, let reason):
             "\(path) is corrupt (\(reason.prefix(60))); run `millrace storage restore` with this node's "
                 + "configuration to recreate it"

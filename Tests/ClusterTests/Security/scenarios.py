@@ -5,6 +5,7 @@ import itertools
 import json
 import os
 import re
+import socket
 import ssl
 import subprocess
 import sys
@@ -18,6 +19,7 @@ import kafka
 from confluent_kafka import admin
 
 import contract
+import keystores
 from kafka_admin import controllers_serve_kafka_admin_clients, kafka_admin_clients_manage_quotas
 from secured import BROKERS, CONTROLLER, SecuredCluster, basic, certify, eventually
 
@@ -435,6 +437,59 @@ def identities_are_exact_and_failures_are_audited(binary):
         os.chmod("secret", 0o644)
         cluster.restart(3)
         assert "chmod 600" in cluster.log(3) and challenge(3) == challenge(1)
+
+
+def kafka_configuration_files_keep_their_protections(binary):
+    def run(arguments):
+        return subprocess.run([binary, *arguments.split()], capture_output=True, text=True)
+
+    def list_topics(listener, properties):
+        Path("client.properties").write_text("acks=all\n" + properties)
+        result = run(f"topic list --bootstrap-server {cluster.address(listener)} --command-config client.properties")
+        return result.stdout + result.stderr
+
+    cluster = SecuredCluster(binary, [1], **{
+        "listener.name.ssl.ssl.client.auth": "required", "num.io.threads": 8,
+        "listener.security.protocol.map": "PLAINTEXT:SASL_PLAINTEXT",
+        "listener.name.plaintext.sasl.enabled.mechanisms": "PLAIN",
+        "listener.name.sasl_ssl.sasl.enabled.mechanisms": "OAUTHBEARER"})
+    Path("server.properties").write_text(
+        Path("1.properties").read_text().replace("PLAINTEXT://127.0.0.1", "PLAINTEXT://").replace(
+            "authorization=enforce", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        + f"delete.topic.enable=false\ninter.broker.listener.name=SSL\nadvertised.listeners={cluster.address('PLAINTEXT')}\n")
+    imported = run("config import server.properties")
+    assert imported.returncode == 0 and re.search(r"num.io.threads +not needed", imported.stderr), imported.stderr
+    Path("1.properties").write_text(imported.stdout)
+    os.mkdir("of-kafka")
+    Path("of-kafka/meta.properties").write_text("#\n#Mon Jan 05 10:00:00 UTC 2026\nversion=1\nnode.id=1\n")
+    assert "written by Kafka" in run("broker --config 1.properties --set log.dirs=of-kafka").stderr
+
+    with cluster:
+        cluster.run("topic create orders")
+        cluster.add_user("alice", "--allow write --topic orders --host 127.0.0.1")
+        assert "delete.topic.enable" in cluster.run("topic delete orders", code=1)
+        for version, code in (2, 42), (3, 73):
+            numbers, _ = contract.KAFKA["DeleteTopics"].ask(cluster.connect("SSL", certificate="admin"), version)
+            assert ("error", code) in numbers, numbers
+        assert is_closed(cluster.connect("SSL"))
+        assert "sasl.enabled.mechanisms" in cluster.call("Broker/Metadata", {}, basic("alice"))[1]
+
+        plain = {"bootstrap.servers": cluster.address("PLAINTEXT"), "security.protocol": "SASL_PLAINTEXT"}
+        assert send(cluster.kafka("alice", "PLAIN") | plain, "orders") == []
+        assert cluster.call("Broker/Produce", RECORD, basic("alice"), "PLAINTEXT")[0] == 403
+        eventually("the denial is audited", lambda: cluster.audit(principal="User:alice"))
+        assert "::ffff" not in json.dumps(cluster.audit())
+        addresses = Path("/proc/net/if_inet6")
+        if addresses.exists() and "0" * 31 + "1 " in addresses.read_text():
+            socket.create_connection(("::1", cluster.ports[1]["PLAINTEXT"]), 30).close()
+
+        login = 'security.protocol=SASL_PLAINTEXT\nsasl.jaas.config=M required username="alice" password="alice-password";\n'
+        assert "orders" in list_topics("PLAINTEXT", login + "sasl.mechanism=PLAIN")
+        assert "expose the password" in list_topics("PLAINTEXT", login + "sasl.mechanism=SCRAM-SHA-512")
+        assert "did you mean" in list_topics("SSL", "securty.protocol=SSL")
+        for properties in keystores.client_properties("admin"):
+            assert "orders" in (output := list_topics("SSL", properties)), output
+            assert "password" in list_topics("SSL", properties.replace("changeit", "wrong"))
 
 
 def denials_can_be_logged_only(binary):

@@ -1,10 +1,11 @@
 import Configuration
 import Essentials
+import Network
 import Synchronization
 
 /// A client's bootstrap servers and credentials, read from a properties file.
 package struct ClientProfile: Sendable {
-    /// The property names, which follow librdkafka where possible.
+    /// The property names, which are those of librdkafka and of Kafka's Java client.
     package enum Key: String, CaseIterable, Sendable {
         case bootstrap = "bootstrap.servers"
         case clientID = "client.id"
@@ -12,12 +13,23 @@ package struct ClientProfile: Sendable {
         case caFile = "ssl.ca.location"
         case certificate = "ssl.certificate.location"
         case key = "ssl.key.location"
-        /// Ignored, but accepted so that kcat can use the same file.
+        /// Decides only whether credentials may be sent without TLS.
         case mechanism = "sasl.mechanism"
         case user = "sasl.username"
         case password = "sasl.password"
         case tokenFile = "token.file"
         case secretFile = "cluster.secret.file"
+        case jaas = "sasl.jaas.config"
+        case trustStore = "ssl.truststore.location"
+        case trustStorePassword = "ssl.truststore.password"
+        case trustedCertificates = "ssl.truststore.certificates"
+        case keyStore = "ssl.keystore.location"
+        case keyStorePassword = "ssl.keystore.password"
+        case inlineCertificates = "ssl.keystore.certificate.chain"
+        case inlineKey = "ssl.keystore.key"
+        case keyPassword = "ssl.key.password"
+        case hostVerification = "ssl.endpoint.identification.algorithm"
+        case tlsVersions = "ssl.enabled.protocols"
     }
 
     package var values: [Key: String] = [:]
@@ -25,16 +37,15 @@ package struct ClientProfile: Sendable {
     /// - Parameter path: `nil` for an empty profile.
     package init(path: String?) throws(MillraceError) {
         guard let path else { return }
+        var problems: [String] = []
         for entry in try Self.mappingErrors({
             try PropertiesFile.parse(try readFile(path), path: path)
         }) {
-            guard let key = Key(rawValue: entry.key) else {
-                throw .invalidArgument(
-                    "\(path):\(entry.line): unknown profile key '\(entry.key)'; valid keys are "
-                        + Key.allCases.map(\.rawValue).joined(separator: ", "))
+            if let problem = set(entry.key, to: entry.value) {
+                problems.append("\(path):\(entry.line): \(problem)")
             }
-            values[key] = entry.value
         }
+        guard problems.isEmpty else { throw .invalidArgument(problems.joined(separator: "\n")) }
     }
 
     package func configuration() throws(MillraceError) -> MillraceClient.Configuration {
@@ -44,12 +55,14 @@ package struct ClientProfile: Sendable {
         guard [Key.user, .tokenFile, .secretFile].count(where: { values[$0] != nil }) <= 1 else {
             throw .invalidArgument("specify only one of a user, a token and the cluster secret")
         }
-        if try usesTLS() {
-            configuration.security = try ClientSecurity(
-                caFile: values[.caFile], certificateFile: values[.certificate],
-                keyFile: values[.key],
-                authentication: try authentication())
+        let context: TLSContext?
+        let isEncrypted = try usesTLS()
+        do throws(Failure) {
+            context = isEncrypted ? try makeTLSContext() : nil
+        } catch {
+            throw MillraceError(error)
         }
+        configuration.security = ClientSecurity(tls: context, authentication: try authentication())
         if let secret = try Self.mappingErrors({ try values[.secretFile].map(ClusterSecrets.read) }
         )?
         .first {
@@ -59,16 +72,27 @@ package struct ClientProfile: Sendable {
     }
 
     private func usesTLS() throws(MillraceError) -> Bool {
-        let needsTLS = [Key.caFile, .certificate, .key, .user, .tokenFile].contains {
-            values[$0] != nil
+        let isSet = { (key: Key) in values[key] != nil }
+        let hasFiles = [Key.caFile, .certificate, .key].contains(where: isSet)
+        let hasSecret = isSet(.user) || isSet(.tokenFile)
+        guard let name = values[.securityProtocol] else {
+            return hasFiles || hasSecret
+                || [Key.trustStore, .trustedCertificates, .keyStore, .inlineKey].contains(
+                    where: isSet)
         }
-        guard let name = values[.securityProtocol] else { return needsTLS }
-        guard let chosen = SecurityProtocol(rawValue: name.uppercased()),
-            chosen.usesTLS || !needsTLS
-        else {
+        let chosen = SecurityProtocol(rawValue: name.uppercased())
+        if chosen == .saslPlaintext, !hasFiles {
+            // This client sends the password itself, which a profile that asks for SCRAM does not permit.
+            let mechanism = values[.mechanism].flatMap { SASLMechanism(rawValue: $0.uppercased()) }
+            guard hasSecret, mechanism?.sendsSecret != true else { return false }
             throw .invalidArgument(
-                "security.protocol must be SSL or SASL_SSL; PLAINTEXT is allowed only without "
-                    + "certificates, passwords and tokens")
+                "this client does not use SCRAM, so SASL_PLAINTEXT would expose the password; use a "
+                    + "SASL_SSL listener, or accept that with sasl.mechanism=PLAIN")
+        }
+        guard let chosen, chosen.usesTLS || !(hasFiles || hasSecret) else {
+            throw .invalidArgument(
+                "security.protocol must be SSL or SASL_SSL; SASL_PLAINTEXT is allowed only without "
+                    + "certificates, and PLAINTEXT only without certificates, passwords and tokens")
         }
         return chosen.usesTLS
     }
@@ -78,7 +102,12 @@ package struct ClientProfile: Sendable {
             let file = try Self.mappingErrors { try TokenFile(path) }
             return .token { file.token }
         }
-        guard let user = values[.user] else { return nil }
+        guard let user = values[.user] else {
+            guard values[.jaas] != nil, values[.secretFile] == nil else { return nil }
+            throw .invalidArgument(
+                "sasl.jaas.config has no username; Kerberos and OAuth login modules are not supported, "
+                    + "so use a password, or put a token in the file that token.file names")
+        }
         guard let password = values[.password] else {
             throw .invalidArgument(
                 "user '\(user)' needs a password: set sasl.password in the profile, or"
@@ -97,6 +126,7 @@ package struct ClientProfile: Sendable {
 extension MillraceClient.Configuration {
     /// Reads a profile: a properties file with bootstrap servers, certificates, and a password or a token.
     ///
+    /// A `client.properties` file of Kafka's Java client is a profile. Its producer and consumer settings are ignored.
     /// - Throws: `INVALID_ARGUMENT` if the profile is unreadable or invalid, or `INVALID_CONFIG` if a TLS file is.
     public init(profile path: String) throws(MillraceError) {
         self = try ClientProfile(path: path).configuration()
