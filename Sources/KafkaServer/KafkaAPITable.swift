@@ -61,6 +61,7 @@ struct KafkaAPITable: Sendable {
         add(Kafka.AddPartitionsToTxn.self, 0...3, KafkaTransactions.addPartitionsToTxn)
         add(Kafka.AddOffsetsToTxn.self, 0...4, KafkaTransactions.addOffsetsToTxn)
         add(Kafka.EndTxn.self, 0...5, KafkaTransactions.endTxn)
+        add(Kafka.WriteTxnMarkers.self, 0...1, KafkaTransactions.writeTxnMarkers)
         add(Kafka.TxnOffsetCommit.self, 0...5, KafkaGroups.txnOffsetCommit, .large)
         add(Kafka.DescribeAcls.self, 1...3, KafkaAdmin.describeAcls)
         add(Kafka.CreateAcls.self, 1...3, KafkaAdmin.createAcls)

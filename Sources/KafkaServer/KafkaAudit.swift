@@ -138,6 +138,22 @@ extension Kafka.DeleteRecords: AuditedAPI {
     }
 }
 
+extension Kafka.WriteTxnMarkers: AuditedAPI {
+    static func record(_ request: Request, _ response: Response?, in audit: ChangeAudit) {
+        for (index, marker) in request.markers.enumerated() {
+            let results = response?.markers.result(index)?.topics
+            let errors = errorsByName(results) { ($0.name, $0.partitions.map(\.error)) }
+            let action = marker.committed ? "commit" : "abort"
+            for topic in marker.topics where !topic.partitions.isEmpty {
+                audit.record(
+                    ChangeAudit.topic(topic.name),
+                    "\(action) the transaction of producer \(marker.producerID) in partitions \(topic.partitions)",
+                    errors: errors.codes(topic.name))
+            }
+        }
+    }
+}
+
 extension Kafka.AlterPartitionReassignments: AuditedAPI {
     static func record(_ request: Request, _ response: Response?, in audit: ChangeAudit) {
         let errors = errorsByName(response?.topics) { ($0.name, $0.partitions.map(\.error)) }

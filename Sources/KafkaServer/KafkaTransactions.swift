@@ -210,7 +210,7 @@ struct KafkaTransactions: Sendable {
         }
         let requests = topics.flatMap { topic in
             topic.numbers.map {
-                ProducersRequest(partition: PartitionName(topic: topic.name, partition: $0))
+                ProducersRequest(partition: PartitionName(topic: topic.name, partition: $0), allowsFollower: true)
             }
         }
         partitions.performAll(
@@ -234,6 +234,56 @@ struct KafkaTransactions: Sendable {
                 }
                 call.respond(.init(topics: results))
             })
+    }
+
+    /// Aborts transactions for an operator (KIP-664); commit markers are rejected, because only coordinators commit.
+    func writeTxnMarkers(
+        _ request: Kafka.WriteTxnMarkers.Request, for call: KafkaCall<Kafka.WriteTxnMarkers>
+    ) {
+        typealias Written = Kafka.WriteTxnMarkers.Response.Marker
+        let serviceCall: ServiceCall<[Result<Void, Failure>]> = call.forService { result in
+            var rest = ((try? result.get()) ?? [])[...]
+            func nextError(commits: Bool) -> ErrorCode? {
+                if case .failure(let error) = result { return error.kafkaCode }
+                if commits { return .invalidRequest }
+                guard case .failure(let error)? = rest.popFirst() else { return nil }
+                // Admin clients retry this error, but not those of coordinators.
+                let isTransient = error.groupCode.isCoordinatorError || error.code == .concurrentTransactions
+                return isTransient ? .notLeaderOrFollower : error.kafkaCode
+            }
+            let markers = request.markers.map { marker in
+                let topics = marker.topics.map { topic in
+                    Written.Topic(
+                        name: topic.name,
+                        partitions: topic.partitions.map {
+                            Written.Topic.Partition(partition: $0, error: nextError(commits: marker.committed))
+                        })
+                }
+                return Written(producerID: marker.producerID, topics: topics)
+            }
+            call.respond(.init(markers: markers))
+        }
+        do throws(Failure) {
+            try transactions.authorize(.abortInPartition, of: call.caller)
+        } catch {
+            return serviceCall.fail(error)
+        }
+        var aborts: [AbortTransactionRequest] = []
+        for marker in request.markers where !marker.committed {
+            let target = AbortTransactionRequest.Target.producer(
+                ProducerEpoch(id: marker.producerID, epoch: marker.producerEpoch),
+                coordinatorEpoch: marker.coordinatorEpoch)
+            for topic in marker.topics {
+                aborts += topic.partitions.map {
+                    AbortTransactionRequest(
+                        partition: PartitionName(topic: topic.name, partition: $0), target: target)
+                }
+            }
+        }
+        // Few at a time, because each may call every transaction coordinator.
+        partitions.performAll(
+            aborts, batchSize: 16,
+            serviceCall.part(as: .node(transactions)) { serviceCall.complete($0) })
     }
 }
 

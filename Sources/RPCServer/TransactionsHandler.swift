@@ -45,6 +45,12 @@ struct TransactionsHandler: Sendable {
                 marker, in: LeaderEpoch(request.leaderEpoch),
                 call.responding { WireWriteMarkerResponse() })
         }
+        router.serve(MethodPath.participants + "FenceProducer") { call throws(Failure) in
+            let request = try call.decode(WireFenceProducerRequest.self)
+            transactions.fence(
+                try ProducerEpoch(request.producer), abortsOngoing: request.abortOngoing,
+                in: request.coordinatorPartition, call.responding { WireFenceProducerResponse() })
+        }
     }
 
     /// Registers a method that requires write permission on the transactional id and runs on its coordinator.
@@ -167,9 +173,11 @@ struct TransactionsHandler: Sendable {
             try transactions.authorize(.abortInPartition, of: call.caller)
             let done: ServiceCall<Void> = call.responding { WireAbortTransactionResponse() }
             // The caller may alter the cluster; the remaining steps run as this broker.
-            abort(
-                request, visibility: transactions.visibility(for: call.caller),
-                done.part(as: .node(transactions), mayBeForwarded: true) { done.complete($0) })
+            markers.partitions.perform(
+                AbortTransactionRequest(
+                    partition: PartitionName(topic: request.topic, partition: request.partition),
+                    target: .hanging(start: Offset(request.transactionStart))),
+                done.part(as: .node(transactions)) { done.complete($0) })
         }
     }
 
@@ -202,47 +210,6 @@ struct TransactionsHandler: Sendable {
         } items: { (response: WireListTransactionsResponse) in
             response.transactions
         }
-    }
-
-    /// Aborts a hanging transaction in one partition; fails if a coordinator still manages it.
-    private func abort(
-        _ request: WireAbortInPartitionRequest, visibility: Visibility, _ call: ServiceCall<Void>
-    ) {
-        let name = PartitionName(topic: request.topic, partition: request.partition)
-        let found: ServiceCall<[ProducersRequest.Producer]> = call.step {
-            producers throws(Failure) in
-            guard let topic = image.topicIDs[name.topic],
-                let open = producers.first(where: {
-                    $0.transactionStart?.rawValue == request.transactionStart
-                })
-            else {
-                throw Failure(
-                    .invalidTransactionState,
-                    "no open transaction begins at offset \(request.transactionStart) of \(name)")
-            }
-            let producer = ProducerEpoch(id: open.id, epoch: open.epoch)
-            let marker = Marker(
-                participant: .partition(TopicPartition(topic: topic, partition: name.partition)),
-                decision: Decision(commits: false, producer: producer, keepsEpoch: true),
-                number: .max,
-                coordinatorEpoch: open.coordinatorEpoch)
-            list(
-                .with { $0.openOnly = true },
-                call.step { known throws(Failure) in
-                    if let owner = known.first(where: { $0.producer.producerID == open.id })?
-                        .producer.transactionalID
-                    {
-                        throw Failure(
-                            .invalidTransactionState,
-                            visibility.includes(.transactionalID(owner))
-                                ? "the transaction belongs to '\(owner)'; abort all of it: millrace transaction abort \(owner)"
-                                : "a coordinator manages this transaction; ask a user who may see it to run: millrace transaction abort"
-                        )
-                    }
-                    markers.write(marker, call)
-                })
-        }
-        markers.partitions.perform(ProducersRequest(partition: name, isOpenOnly: true), found)
     }
 }
 

@@ -184,6 +184,8 @@ package struct TransactionCoordinator: Sendable {
             }
             guard transaction.phase == .open else { throw Self.notOpen(id, transaction) }
             return abort(transaction, of: id, recoverableBy: transaction.producer)
+        case .fence(let producer, let abortsOngoing):
+            return try fence(producer, of: id, abortsOngoing: abortsOngoing)
         }
     }
 
@@ -356,6 +358,49 @@ package struct TransactionCoordinator: Sendable {
         transaction.phase = .ending(
             Decision(commits: false, producer: transaction.producer, keepsEpoch: false))
         return store(transaction, of: id)
+    }
+
+    /// Returns the transactional id that has a producer id, or is writing its markers; scans all ids.
+    package func transactionalID(ofProducer producerID: Int64) -> String? {
+        transactions.first { _, transaction in
+            // A producer that has exhausted its epochs has its next id before the markers are written.
+            if case .ending(let decision) = transaction.phase, decision.producer.id == producerID {
+                return true
+            }
+            return transaction.producer.id == producerID
+        }?.key
+    }
+
+    private mutating func fence(
+        _ producer: ProducerEpoch, of id: String, abortsOngoing: Bool
+    ) throws(Failure) -> Transaction? {
+        guard var transaction = transactions[id] else { throw .unknownProducer(producer, of: id) }
+        let isCurrent = transaction.producer == producer
+        // The errors omit the transactional id, which the operator may not be allowed to see (X8).
+        switch transaction.phase {
+        case .ending(let decision):
+            guard isCurrent, decision.commits else { return nil }
+            throw Failure(
+                .invalidTransactionState,
+                "producer \(producer.id) is committing its transaction; wait for the markers")
+        case .open:
+            guard isCurrent else { return transaction }
+            guard abortsOngoing else {
+                throw Failure(
+                    .invalidTransactionState,
+                    "the transaction is not hanging; find the transactional id of producer \(producer.id) with"
+                        + " `millrace transaction list`, and abort all of it: millrace transaction abort ID")
+            }
+            abort(transaction, of: id, recoverableBy: producer)
+            return nil
+        case .empty, .ended:
+            guard isCurrent else { return transaction }
+            // T7: if the start of the transaction was lost here, its producer could otherwise commit the rest of it.
+            transaction.producer = producer.bumped
+            transaction.previous = nil
+            transaction.phase = .empty
+            return store(transaction, of: id)
+        }
     }
 
     private static func notOpen(_ id: String, _ transaction: Transaction) -> Failure {

@@ -58,6 +58,10 @@ package enum TransactionRequest: Equatable, Sendable {
     case endInSameEpoch(commits: Bool, by: ProducerEpoch)
     /// An operator aborts the open transaction.
     case abort
+    /// Ends a producer epoch for an operator; after the response, it has no unfinished transaction and can start none.
+    ///
+    /// Fails if its transaction is committing, or is open and `abortsOngoing` is false.
+    case fence(ProducerEpoch, abortsOngoing: Bool)
 }
 
 /// The response to a successful request.

@@ -39,6 +39,20 @@ import Transactions
             call.succeed(())
         }
 
+        func fence(
+        _ producer: ProducerEpoch, abortsOngoing: Bool, in partition: Int32,
+        at coordinator: BrokerRegistration, _ call: ServiceCall<Void>) {
+            track("fence", coordinator)
+            call.succeed(())
+        }
+
+        func abortTransaction(
+        in partition: PartitionName, start: Offset, at leader: BrokerRegistration,
+        _ call: ServiceCall<Void>) {
+            track("abort", leader)
+            call.succeed(())
+        }
+
         func describeProducers(
             _ request: ProducersRequest, at leader: BrokerRegistration,
             _ call: ServiceCall<[ProducersRequest.Producer]>

@@ -94,6 +94,55 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
         #expect(bench.state == "CompleteCommit" && next.epoch == producer.epoch + 1)
     }
 
+    @Test("T7: fencing aborts an ongoing transaction everywhere, and responds after the markers")
+    func fenceOngoing() throws {
+        var bench = Fixture()
+        let producer = try bench.open()
+        let rejection = bench.rejection(.fence(producer, abortsOngoing: false))
+        #expect(rejection == .invalidTransactionState && bench.state == "Ongoing")
+        let early = bench.sendRequest(.fence(producer, abortsOngoing: true))
+        #expect(early == nil && bench.state == "PrepareAbort")
+        bench.writeMarkers()
+        _ = try #require(bench.responses[bench.calls]).get()
+        let late = bench.rejection(commit(producer))
+        #expect(late == .invalidProducerEpoch)
+    }
+
+    @Test("T7: fencing does not succeed while commit markers are due", arguments: [false, true])
+    func fenceCommitting(keepsEpoch: Bool) throws {
+        var bench = Fixture()
+        let producer = try bench.open()
+        try bench.perform(keepsEpoch ? .endInSameEpoch(commits: true, by: producer) : commit(producer))
+        let response = try? bench.sendRequest(.fence(producer, abortsOngoing: true))?.get()
+        #expect(response == nil && bench.state == "PrepareCommit")
+    }
+
+    @Test("T7: a fenced epoch cannot continue a lost transaction, and later epochs are unaffected")
+    func fenceLost() throws {
+        var bench = Fixture()
+        let producer = try bench.perform(bench.initialization())
+        try bench.perform(.fence(producer, abortsOngoing: false))
+        try bench.takeOver()
+        let rejection = bench.rejection(.add([first], by: producer))
+        #expect(rejection == .producerFenced)
+        let next = try bench.open()
+        try bench.perform(.fence(producer, abortsOngoing: true))
+        try bench.perform(commit(next))
+    }
+
+    @Test("T7: an exhausted producer id is found until its markers are written")
+    func exhaustedProducerIsFound() throws {
+        var bench = Fixture()
+        let producer = ProducerEpoch(id: 7, epoch: .max - 1)
+        bench.log = [Transaction.record(Transaction(producer: producer, timeout: .seconds(60)), of: "t")]
+        try bench.takeOver()
+        try bench.perform(.add([first], by: producer))
+        try bench.perform(.end(commits: true, by: producer, spareID: 8))
+        #expect(bench.coordinator.transactionalID(ofProducer: 7) == "t")
+        bench.writeMarkers()
+        #expect(bench.coordinator.transactionalID(ofProducer: 7) == nil)
+    }
+
     @Test("T8: a retried commit succeeds and leaves the next transaction open")
     func lateCommit() throws {
         var bench = Fixture()

@@ -56,6 +56,9 @@ package protocol LeaderPeers: TransactionPeers {
     func describeProducers(
         _ request: ProducersRequest, at leader: BrokerRegistration,
         _ call: ServiceCall<[ProducersRequest.Producer]>)
+    func abortTransaction(
+        in partition: PartitionName, start: Offset, at leader: BrokerRegistration,
+        _ call: ServiceCall<Void>)
     func produce(
         _ request: ProduceRequest, at leader: BrokerRegistration,
         _ call: ServiceCall<ProduceOutcome>)

@@ -47,6 +47,37 @@ extension BrokerPeers: TransactionPeers {
         }
     }
 
+    package func fence(
+        _ producer: ProducerEpoch, abortsOngoing: Bool, in partition: Int32,
+        at coordinator: BrokerRegistration, _ call: ServiceCall<Void>) {
+        let request = WireFenceProducerRequest.with {
+            $0.coordinatorPartition = partition
+            $0.producer = producer.wire
+            $0.abortOngoing = abortsOngoing
+        }
+        send(
+            request, to: coordinator, MethodPath.participants + "FenceProducer",
+            timeout: .seconds(10), for: call
+        ) {
+            (_: WireFenceProducerResponse) in
+        }
+    }
+
+    package func abortTransaction(
+        in partition: PartitionName, start: Offset, at leader: BrokerRegistration,
+        _ call: ServiceCall<Void>) {
+        let request = WireAbortInPartitionRequest.with {
+            ($0.topic, $0.partition) = (partition.topic, partition.partition)
+            $0.transactionStart = start.rawValue
+        }
+        send(
+            request, to: leader, MethodPath.transactions + "AbortInPartition",
+            timeout: .seconds(30), for: call
+        ) {
+            (_: WireAbortTransactionResponse) in
+        }
+    }
+
     package func describeProducers(
         _ request: ProducersRequest, at leader: BrokerRegistration,
         _ call: ServiceCall<[ProducersRequest.Producer]>

@@ -51,6 +51,19 @@ package final class CoordinatedTransactions: CoordinatedState {
             coordinator.perform(request, for: id, by: call.caller.principal, number, at: log.time))
     }
 
+    /// Performs `TransactionRequest.fence` if one of this coordinator's transactional ids has the producer.
+    func fence(
+        _ producer: ProducerEpoch, abortsOngoing: Bool, _ call: ServiceCall<Void>
+    ) throws(Failure) {
+        try log.checkWritable()
+        // T7: a coordinator that has just been replaced does not know the transactions of its successor.
+        log.confirmLeadership()
+        guard let id = coordinator.transactionalID(ofProducer: producer.id) else {
+            return log.respond(call) { () throws(Failure) in }
+        }
+        try perform(.fence(producer, abortsOngoing: abortsOngoing), for: id, call.converting { _ in })
+    }
+
     private func apply(_ output: TransactionOutput) {
         log.add(output.records)
         calls.respond(output.responses, after: log)

@@ -12,6 +12,9 @@ package protocol TransactionPeers: Sendable {
     func addOrVerifyParticipant(
         _ entry: TransactionVerificationCache.Entry, adds: Bool, at coordinator: BrokerRegistration,
         _ call: ServiceCall<Int64>)
+    func fence(
+        _ producer: ProducerEpoch, abortsOngoing: Bool, in partition: Int32,
+        at coordinator: BrokerRegistration, _ call: ServiceCall<Void>)
     func write(
         _ marker: Marker, in leaderEpoch: LeaderEpoch, at broker: BrokerRegistration,
         _ call: ServiceCall<Void>)

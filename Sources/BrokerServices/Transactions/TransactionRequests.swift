@@ -46,17 +46,19 @@ package struct ProducersRequest: PartitionRequest {
 
     package var partition: PartitionName
     package var isOpenOnly = false
+    package let allowsFollower: Bool
 
-    package init(partition: PartitionName, isOpenOnly: Bool = false) {
+    package init(partition: PartitionName, isOpenOnly: Bool = false, allowsFollower: Bool = false) {
         self.partition = partition
         self.isOpenOnly = isOpenOnly
+        self.allowsFollower = allowsFollower
     }
 
     package func serve(
         on replica: Replica, in service: PartitionService, _ call: ServiceCall<[Producer]>
     ) {
         replica.eventLoop.runNow {
-            guard let log = replica.log, replica.leader != nil else {
+            guard let log = replica.log, allowsFollower || replica.leader != nil else {
                 return call.fail(replica.unavailable())
             }
             let known = log.producerStates.producers.filter {

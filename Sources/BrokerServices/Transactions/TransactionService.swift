@@ -2,6 +2,7 @@ import Access
 import Coordination
 package import Essentials
 package import Groups
+import HashTreeCollections
 import Metadata
 import NIOCore
 package import NodeCore
@@ -16,7 +17,7 @@ package enum TransactionOperation: Sendable {
     case commitOffsets(id: String, group: String, topics: [String] = [])
     /// Describes a transaction, or finds its coordinator.
     case describe(id: String)
-    /// Aborts a transaction in one partition, without its coordinator.
+    /// Aborts a transaction that is identified by one of its partitions, and not by its transactional id.
     case abortInPartition
 }
 
@@ -54,7 +55,11 @@ package final class TransactionService: Sendable {
         case .describe(let id):
             try authorizer.require(.describe, .transactionalID(id), of: caller)
         case .abortInPartition:
-            try authorizer.require(.alterCluster, of: caller)
+            // As in Kafka, either permission is enough.
+            let hasClusterAction =
+                !authorizer.allows(.alter, .cluster, to: caller)
+                && authorizer.allows(.clusterAction, .cluster, to: caller)
+            try authorizer.require(hasClusterAction ? .clusterAction : .alter, .cluster, of: caller)
         }
     }
 
@@ -170,6 +175,44 @@ package final class TransactionService: Sendable {
             try state.perform(request, for: entry.transactionalID, call.converting { $0.number })
         } elsewhere: { [peers] broker, call in
             peers.addOrVerifyParticipant(entry, adds: adds, at: broker, call)
+        }
+    }
+
+    /// Performs `TransactionRequest.fence` for a producer whose transactional id is unknown.
+    ///
+    /// Every coordinator must respond. Each is addressed by its partition, so a leader change cannot hide one.
+    func fence(_ producer: ProducerEpoch, abortsOngoing: Bool, _ call: ServiceCall<Void>) {
+        let leaders = coordinators.leaders
+        let brokers = coordinators.metadata.current.brokers
+        let all: ServiceCall<[Result<Void, Failure>]> = call.converting { results throws(Failure) in
+            for result in results { try result.get() }
+        }
+        all.performParts(count: leaders.count) { [self] index, part in
+            let number = Int32(index)
+            guard let leader = leaders[index], let broker = brokers[leader] else {
+                return part.fail(
+                    Failure(
+                        .coordinatorNotAvailable,
+                        "\(CoordinatedTransactions.topic)-\(number) has no leader; retry when one of its replicas is online"))
+            }
+            if leader == coordinators.local {
+                fence(producer, abortsOngoing: abortsOngoing, in: number, part)
+            } else {
+                peers.fence(producer, abortsOngoing: abortsOngoing, in: number, at: broker, part)
+            }
+        }
+    }
+
+    /// Fences a producer in one partition of `__transaction_state`, which this broker must lead.
+    package func fence(
+        _ producer: ProducerEpoch, abortsOngoing: Bool, in partition: Int32, _ call: ServiceCall<Void>
+    ) {
+        guard let coordinator = coordinators[partition] else {
+            return call.fail(
+                Failure(.notCoordinator, "a transaction coordinator has moved; retry shortly"))
+        }
+        coordinator.serve(call) { state throws(Failure) in
+            try state.fence(producer, abortsOngoing: abortsOngoing, call)
         }
     }
 

@@ -118,7 +118,7 @@ struct TransactionAbortCommand: AsyncParsableCommand {
         discussion: """
             A hanging transaction is one that no coordinator knows of, because __transaction_state has lost records. \
             Abort it in each partition separately, with the --topic, --partition and --start-offset shown by \
-            `millrace transaction list --topic`.
+            `millrace transaction list --topic`. This fences its producer, and needs all transaction coordinators.
             """)
 
     @Argument(help: "The transactional ID.")

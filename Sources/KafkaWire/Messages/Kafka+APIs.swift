@@ -27,6 +27,7 @@ extension Kafka {
         AddPartitionsToTxn.self,
         AddOffsetsToTxn.self,
         EndTxn.self,
+        WriteTxnMarkers.self,
         TxnOffsetCommit.self,
         DescribeAcls.self,
         CreateAcls.self,

@@ -153,6 +153,43 @@ package nonisolated struct WireWriteMarkerResponse: Sendable {
   package init() {}
 }
 
+package nonisolated struct WireFenceProducerRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// A partition of __transaction_state, which the receiving broker must lead.
+  package var coordinatorPartition: Int32 = 0
+
+  package var producer: WireStoredProducer {
+    get {_producer ?? WireStoredProducer()}
+    set {_producer = newValue}
+  }
+  /// Returns true if `producer` has been explicitly set.
+  package var hasProducer: Bool {self._producer != nil}
+  /// Clears the value of `producer`. Subsequent reads from it will return its default value.
+  package mutating func clearProducer() {self._producer = nil}
+
+  /// If false, the request fails if the producer has an ongoing transaction.
+  package var abortOngoing: Bool = false
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _producer: WireStoredProducer? = nil
+}
+
+package nonisolated struct WireFenceProducerResponse: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
 package nonisolated struct WireStoredDecision: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -509,6 +546,69 @@ nonisolated extension WireWriteMarkerResponse: SwiftProtobuf.Message, SwiftProto
   }
 
   package static func ==(lhs: WireWriteMarkerResponse, rhs: WireWriteMarkerResponse) -> Bool {
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireFenceProducerRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".FenceProducerRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}coordinator_partition\0\u{1}producer\0\u{3}abort_ongoing\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularInt32Field(value: &self.coordinatorPartition) }()
+      case 2: try { try decoder.decodeSingularMessageField(value: &self._producer) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.abortOngoing) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if self.coordinatorPartition != 0 {
+      try visitor.visitSingularInt32Field(value: self.coordinatorPartition, fieldNumber: 1)
+    }
+    try { if let v = self._producer {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
+    } }()
+    if self.abortOngoing != false {
+      try visitor.visitSingularBoolField(value: self.abortOngoing, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireFenceProducerRequest, rhs: WireFenceProducerRequest) -> Bool {
+    if lhs.coordinatorPartition != rhs.coordinatorPartition {return false}
+    if lhs._producer != rhs._producer {return false}
+    if lhs.abortOngoing != rhs.abortOngoing {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireFenceProducerResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".FenceProducerResponse"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap()
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    // Load everything into unknown fields
+    while try decoder.nextFieldNumber() != nil {}
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireFenceProducerResponse, rhs: WireFenceProducerResponse) -> Bool {
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -153,6 +153,43 @@ extension Replica {
         }
     }
 
+    /// Aborts the transaction that starts at `start`, unless its coordinator has ended it; fails if it has committed.
+    ///
+    /// - Parameter producer: an epoch that the coordinators have fenced, so that no more markers are due for it (T7).
+    package func abortTransaction(
+        ofFenced producer: ProducerEpoch, start: Offset,
+        completion: @escaping (Result<Void, Failure>) -> Void
+    ) {
+        eventLoop.preconditionInEventLoop()
+        appends.whenReady { [self] in
+            guard let log, let leader else { return completion(.failure(unavailable())) }
+            guard let state = log.producerStates.producers[producer.id],
+                state.transactionStart == start
+            else {
+                return completion(Result { () throws(Failure) in try checkAborted(start, in: log) })
+            }
+            let marker = Marker(
+                participant: .partition(id),
+                decision: Decision(commits: false, producer: producer, keepsEpoch: true),
+                number: .max, coordinatorEpoch: state.coordinatorEpoch)
+            write(marker, in: leader.leaderEpoch, completion: completion)
+        }
+    }
+
+    private func checkAborted(_ start: Offset, in log: Log) throws(Failure) {
+        let aborted: [AbortedTransaction]
+        do throws(LogError) {
+            aborted = try log.abortedTransactions(from: start, below: start + 1)
+        } catch {
+            throw Failure(error.code, "failed to read the transaction's outcome in \(name): \(error)")
+        }
+        guard aborted.contains(where: { $0.firstOffset == start }) else {
+            throw Failure(
+                .invalidTransactionState,
+                "the transaction at offset \(start) of \(name) has committed in the meantime")
+        }
+    }
+
     private func append(_ marker: Marker, to log: Log, of leader: LeadingReplica) throws(Failure) {
         let producer = marker.decision.producer
         // T8: a marker ends only the transaction that it was sent for, which the gate knows by number.

@@ -149,6 +149,37 @@ def a_share_group_is_reset_and_deleted():
     assert ask_coordinator("ShareGroupDescribe", 1, "idle")[0] == {rd.KafkaError.GROUP_ID_NOT_FOUND}
 
 
+def an_abort_in_one_partition_aborts_the_whole_transaction():
+    ADMIN.create_topics([rd_admin.NewTopic("halted", 2, 2)])["halted"].result()
+    producer = transactional("halted")
+    producer.begin_transaction()
+    for number in (0, 1):
+        producer.produce("halted", "aborted", partition=number)
+    producer.flush()
+    admin, partition = kafka.KafkaAdminClient(bootstrap_servers=BOOTSTRAP), kafka.TopicPartition("halted", 1)
+    # One of the brokers is the follower.
+    (state,), (other,) = (admin.describe_producers([partition], id)[partition].active_producers for id in (1, 2))
+    assert state == other and state.current_transaction_start_offset == 0, (state, other)
+    spec = kafka.admin.AbortTransactionSpec(partition, state.producer_id, state.producer_epoch)
+    try:
+        admin.abort_transaction(spec._replace(producer_epoch=state.producer_epoch + 1))
+        raise AssertionError("the wrong epoch was accepted")
+    except kafka.errors.InvalidProducerEpochError:
+        pass
+    for _ in range(2):
+        admin.abort_transaction(spec)
+    admin.close()
+    try:
+        producer.commit_transaction(60)
+        raise AssertionError("half of the transaction has committed")
+    except rd.KafkaException:
+        pass
+    plain = rd.Producer(COMMON)
+    plain.produce("halted", "after", partition=0)
+    plain.flush()
+    assert committed_values("halted", 1) == ["after"]
+
+
 def librdkafka_works_on_a_queue():
     create("jobs")
     setting = rd_admin.ConfigEntry(
@@ -180,6 +211,7 @@ librdkafka_transforms_exactly_once()
 librdkafka_fences_a_zombie()
 kafka_python_and_aiokafka_commit_and_abort()
 long_ids_work()
+an_abort_in_one_partition_aborts_the_whole_transaction()
 if hasattr(rd, "ShareConsumer"):
     librdkafka_works_on_a_queue()
     a_share_group_is_reset_and_deleted()
