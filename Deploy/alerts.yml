@@ -84,6 +84,15 @@ groups:
           description: >-
             Start the brokers that are down. If one is permanently lost, move its replicas with `millrace partition
             reassign --drain`. If all are running, find the lagging follower with `millrace_follower_lag_seconds`.
+      - alert: MillraceISRFlapping
+        expr: rate(millrace_isr_shrinks_total[5m]) > 0 and rate(millrace_isr_expansions_total[5m]) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "Followers of {{ $labels.instance }} keep leaving and rejoining the ISR."
+          description: >-
+            This is expected during a rolling restart. Otherwise find the follower with `millrace_follower_lag_seconds`,
+            and check its network, CPU usage and `millrace_log_flush_duration_seconds`.
       - alert: MillraceUncleanElection
         expr: sum(increase(millrace_elections_total{reason="unclean"}[15m])) > 0
         labels: { severity: critical }
@@ -110,6 +119,22 @@ groups:
           description: >-
             `millrace topic describe --size` and the metric `millrace_topic_size_bytes` show the largest topics. Lower
             their `retention.bytes` or `retention.ms`, or add brokers or disks.
+      - alert: MillraceSlowDisk
+        expr: histogram_quantile(0.99, rate(millrace_log_flush_duration_seconds_bucket[5m])) > 0.5
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The p99 fsync time of {{ $labels.path }} on {{ $labels.instance }} is {{ $value | humanizeDuration }}."
+          description: >-
+            Producers wait for fsync. Check the disk's health, its IOPS limit and other processes that use it, or move
+            partitions away with `millrace partition reassign`.
+      - alert: MillraceCompactionFailing
+        expr: increase(millrace_log_compactions_total{result="failure"}[30m]) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "Log compaction keeps failing on {{ $labels.instance }}."
+          description: The broker's log has the partitions and the error. Check the disk and its free space.
       - alert: MillraceConsumerGroupLag
         expr: max by (group, topic) (millrace_group_lag_seconds) > 600
         for: 10m

@@ -90,18 +90,14 @@ struct NodeLogHandler: LogHandler {
 
 /// Counts log messages at warning level and above, for alerting.
 struct LogCounts: Sendable {
-    private static let messages = Metric.counter(
-        "millrace_log_messages_total", "Log messages at warning level or above, by level."
-    )
-
     private let warnings: Counter
     private let errors: Counter
     private let criticals: Counter
 
     init(_ metrics: MetricsRegistry) {
-        warnings = metrics.counter(Self.messages, [("level", "warning")])
-        errors = metrics.counter(Self.messages, [("level", "error")])
-        criticals = metrics.counter(Self.messages, [("level", "critical")])
+        warnings = metrics.counter(NodeMetrics.logMessages, [("level", "warning")])
+        errors = metrics.counter(NodeMetrics.logMessages, [("level", "error")])
+        criticals = metrics.counter(NodeMetrics.logMessages, [("level", "critical")])
     }
 
     func count(_ level: Logger.Level) {

@@ -17,6 +17,24 @@ package enum RecordBatches {
         }
     }
 
+    /// Returns the number of records in batches from a log, without transaction markers.
+    ///
+    /// Every fetch calls this, so it reads three fields of each header and validates nothing.
+    package static func recordCount(of buffer: ByteBuffer) -> Int {
+        typealias Header = RecordBatchHeader
+        return buffer.withUnsafeReadableBytes { bytes in
+            var (start, count) = (0, 0)
+            while start + Header.size <= bytes.count {
+                let length: UInt32 = bytes.integer(at: start + Header.Position.batchLength)
+                let attributes: UInt16 = bytes.integer(at: start + Header.Position.attributes)
+                let records: UInt32 = bytes.integer(at: start + Header.Position.recordCount)
+                if attributes & Header.Attribute.control == 0 { count += Int(records) }
+                start += Header.lengthOverhead + Int(length)
+            }
+            return count
+        }
+    }
+
     /// Validates produced batches with the default rules, and returns their headers.
     package static func validateForAppend(
         _ buffer: ByteBuffer, maxBatchBytes: Int

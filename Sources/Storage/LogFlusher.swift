@@ -1,4 +1,4 @@
-import Essentials
+package import Essentials
 
 /// Syncs the logs of one directory on dedicated threads, with group commit.
 ///
@@ -51,6 +51,7 @@ package final class LogFlusher: @unchecked Sendable {
         var isWakePending = false
         var isStopping = false
         var counts = Counts()
+        var syncTimes: DurationHistogram
     }
 
     /// Cumulative sync counts.
@@ -68,10 +69,15 @@ package final class LogFlusher: @unchecked Sendable {
         case sleep(until: MonotonicTime?)
     }
 
-    /// - Parameter volume: the directory's volume, if it may be synced as a whole; open it before the first write.
-    package init(volume: (any Volume)? = nil, threads count: Int = 2) {
+    /// - Parameters:
+    ///   - volume: the directory's volume, if it may be synced as a whole; open it before the first write.
+    ///   - syncTimes: the histogram to which the durations of syncs are added.
+    package init(
+        volume: (any Volume)? = nil, threads count: Int = 2,
+        syncTimes: DurationHistogram = DurationHistogram(bounds: [])
+    ) {
         self.volume = volume
-        state = State(maxLargeCount: max(1, count / 4), costs: FlushCosts(threads: count))
+        state = State(maxLargeCount: max(1, count / 4), costs: FlushCosts(threads: count), syncTimes: syncTimes)
         for _ in 0..<max(1, count) {
             guard let thread = SystemThread(name: "log-flusher", { self.run() }) else { break }
             threads.append(thread)
@@ -82,6 +88,13 @@ package final class LogFlusher: @unchecked Sendable {
         condition.lock()
         defer { condition.unlock() }
         return state.counts
+    }
+
+    /// The durations of all syncs, of single logs and of the volume.
+    package var syncTimes: DurationHistogram {
+        condition.lock()
+        defer { condition.unlock() }
+        return state.syncTimes
     }
 
     /// Performs `ticket` and then calls `completion` on a thread of the flusher.
@@ -240,7 +253,10 @@ package final class LogFlusher: @unchecked Sendable {
         let time = SystemClock.now - start
         for completion in waiting.completions { completion(result) }
         condition.lock()
-        if !waiting.ticket.isEmpty { state.costs.recordLogSync(time) }
+        if !waiting.ticket.isEmpty {
+            state.costs.recordLogSync(time)
+            state.syncTimes.add(time)
+        }
         state.counts.logSyncs += 1
         if waiting.isLarge { state.largeCount -= 1 }
         release(folder)
@@ -259,6 +275,7 @@ package final class LogFlusher: @unchecked Sendable {
         let end = SystemClock.now
         condition.lock()
         state.costs.recordVolumeSync(all.count, end - start, at: end)
+        state.syncTimes.add(end - start)
         state.counts.volumeSyncs += 1
         state.counts.volumeSyncedLogs += all.count
         let left = state.volumeSync?.logs ?? []

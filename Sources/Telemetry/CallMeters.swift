@@ -3,14 +3,24 @@ import Synchronization
 
 /// The latency and error metrics of the requests that a node receives over one protocol.
 package final class CallMeters: Sendable {
+    // MARK: Requests
+
+    // Labels: protocol, method
+    // Kafka: kafka.network:type=RequestMetrics,name=TotalTimeMs
+    // Kafka: kafka.network:type=RequestMetrics,name=RequestsPerSec
     package static let duration = Metric.histogram(
         "millrace_request_duration_seconds",
         "Time from a request's first byte to its response, excluding time spent waiting for new records."
     )
+    // Labels: protocol, method, error
+    // Kafka: kafka.network:type=RequestMetrics,name=ErrorsPerSec
     package static let errors = Metric.counter(
         "millrace_request_errors_total", "Failed requests, by error name.")
+    // Labels: protocol, method
     package static let openStreams = Metric.gauge(
         "millrace_open_streams", "Number of open streaming calls.")
+
+    // MARK: Meters
 
     private let protocolName: String
     private let methods: [String]

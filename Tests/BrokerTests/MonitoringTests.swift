@@ -2,6 +2,8 @@ import Configuration
 import Essentials
 import Logging
 import Metadata
+import NIOCore
+import Records
 import Testing
 
 @testable import Node
@@ -71,6 +73,26 @@ struct MonitoringTests {
         #expect(one.partitions == 1 && one.underReplicated == 1)
         #expect(one.underMinISR == 1 && one.offline == 0)
         #expect(ClusterHealth(try image(isr: [], leader: nil)).offline == 1)
+        #expect(one.atMinISR == 0 && one.withoutPreferredLeader == 1)
+        #expect(ClusterHealth(try image(isr: [1, 2], leader: 1)).atMinISR == 1)
+    }
+
+    @Test func anISRChangeCountsEachReplica() {
+        var counts = ReplicationCounts()
+        counts.recordISRChange(from: [1, 2, 3], to: [3, 2, 1])
+        counts.recordISRChange(from: [1, 2, 3], to: [1, 4])
+        #expect(counts.isrShrinks == 2 && counts.isrExpansions == 1)
+    }
+
+    @Test func markersAreNotCountedAsRecords() {
+        var builder = RecordBatchBuilder()
+        for _ in 0..<3 { builder.append(key: nil, value: ByteBuffer(string: "v"), timestamp: 0) }
+        let records = builder.finish()
+        let marker = TransactionMarker(.commit, coordinatorEpoch: 0)
+            .batch(producerID: 1, producerEpoch: 0, timestamp: 0)
+        var batches = ByteBuffer()
+        for batch in [records, marker, records] { batches.writeImmutableBuffer(batch) }
+        #expect(RecordBatches.recordCount(of: batches) == 6)
     }
 
     @Test func timeUntilFullFollowsTheRecentFillRate() throws {

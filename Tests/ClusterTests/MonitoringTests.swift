@@ -62,6 +62,17 @@ extension ClusterTests {
                         try await get("/safe-to-stop", at: node.port, on: cluster).status == 200
                     }
                 }
+                func sum(_ series: String, at brokers: [Int] = [1, 2, 3]) async throws -> Double {
+                    var sum = 0.0
+                    for id in brokers {
+                        let page = try await get("/metrics", at: try cluster.node(id).port, on: cluster)
+                        sum += value(series, in: page) ?? 0
+                    }
+                    return sum
+                }
+                #expect(try await sum(#"millrace_topic_received_records_total{topic="t"}"#) == 100)
+                #expect(try await sum(#"millrace_topic_sent_records_total{topic="t"}"#) >= 100)
+                #expect(try await sum("millrace_replication_received_bytes_total") > 0)
                 // All records may have gone to one partition, and only its leader counts them.
                 let third = try await get("/metrics", at: try cluster.node(3).port, on: cluster)
                 try await cluster.kill(3)
@@ -69,6 +80,9 @@ extension ClusterTests {
                 try await eventually("broker 1 is needed now") {
                     let page = try await get("/safe-to-stop", at: first.port, on: cluster)
                     return page.status == 503 && page.text.contains("min.insync.replicas")
+                }
+                try await eventually("the leaders count the ISR shrinks") {
+                    try await sum("millrace_isr_shrinks_total", at: [1, 2]) >= 3
                 }
 
                 #expect(try await get("/nothing", at: first.port, on: cluster).status == 404)

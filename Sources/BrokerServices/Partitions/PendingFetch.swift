@@ -1,6 +1,7 @@
 package import Essentials
 import NIOCore
 package import NodeCore
+import Records
 package import Replicas
 
 /// A fetch that waits until enough bytes are committed or its deadline passes (KIP-74).
@@ -186,7 +187,7 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
         markDone()
         if case .success(let outcome) = result, outcome.batches.readableBytes > 0 {
             replica.environment.servedBytes.add(outcome.batches.readableBytes)
-            replica.traffic.record(bytesOut: outcome.batches.readableBytes)
+            replica.traffic.record(bytesOut: outcome.batches.readableBytes, recordsOut: RecordBatches.recordCount(of: outcome.batches))
         }
         let brokerStatus = brokerStatus()
         guard !brokerStatus.isFenced else {

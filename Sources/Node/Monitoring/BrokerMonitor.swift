@@ -84,6 +84,7 @@ final class BrokerMonitor: Monitor {
         samples.add(NodeMetrics.knowsLeader, await controller() == nil ? 0 : 1)
         add(await measureReplicas(), to: &samples)
         addTraffic(to: &samples)
+        add(replicas.cleaner.status, to: &samples)
         shareGroups.measure(into: &samples)
         replicas.environment.limits.measure(into: &samples)
         await addDirectories(to: &samples)
@@ -126,6 +127,12 @@ final class BrokerMonitor: Monitor {
         }
         samples.add(NodeMetrics.pendingProduceRequests, replicaMetrics.waitingWrites)
         samples.add(NodeMetrics.pendingFetchRequests, replicaMetrics.waitingFetches)
+        samples.add(NodeMetrics.isrShrinks, replicaMetrics.replication.isrShrinks)
+        samples.add(NodeMetrics.isrExpansions, replicaMetrics.replication.isrExpansions)
+        samples.add(NodeMetrics.replicationReceived, replicaMetrics.replication.receivedBytes)
+        samples.add(NodeMetrics.replicationSent, replicaMetrics.replication.sentBytes)
+        samples.add(NodeMetrics.producers, replicaMetrics.producers)
+        samples.add(NodeMetrics.lastStableOffsetLag, replicaMetrics.lastStableOffsetLag)
         for (index, delay) in replicaMetrics.loopDelays.sorted(by: { $0.key < $1.key }) {
             samples.add(NodeMetrics.loopDelay, delay, [("loop", "\(index)")])
         }
@@ -141,6 +148,12 @@ final class BrokerMonitor: Monitor {
         }
     }
 
+    private func add(_ cleaner: CleanerStatus, to samples: inout MetricSamples) {
+        samples.add(NodeMetrics.compactions, cleaner.runs, [("result", "success")])
+        samples.add(NodeMetrics.compactions, cleaner.failedRuns, [("result", "failure")])
+        samples.add(NodeMetrics.maxDirtyRatio, cleaner.backlogs.values.map(\.dirtyRatio).max() ?? 0)
+    }
+
     private func addTraffic(to samples: inout MetricSamples) {
         var topics: [String: TopicTraffic.Counts] = [:]
         for shard in replicas.shards {
@@ -150,6 +163,8 @@ final class BrokerMonitor: Monitor {
             let labels: MetricSamples.Labels = [("topic", topic)]
             samples.add(NodeMetrics.topicReceived, counts.received, labels)
             samples.add(NodeMetrics.topicSent, counts.sent, labels)
+            samples.add(NodeMetrics.topicReceivedRecords, counts.receivedRecords, labels)
+            samples.add(NodeMetrics.topicSentRecords, counts.sentRecords, labels)
             samples.add(NodeMetrics.topicRequests, counts.requests, labels)
         }
     }
@@ -165,6 +180,7 @@ final class BrokerMonitor: Monitor {
             let labels: MetricSamples.Labels = [("path", disk.directory.path)]
             samples.add(
                 NodeMetrics.directoryState, disk.hasFailed || disk.isFull ? 0 : 1, labels)
+            samples.add(NodeMetrics.flushTime, disk.flusher.syncTimes, labels)
             guard let space = known?.rooms[disk.directory.path] else { continue }
             samples.add(NodeMetrics.directorySize, space.total, labels)
             samples.add(NodeMetrics.directoryFree, space.free, labels)

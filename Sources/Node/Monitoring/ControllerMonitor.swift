@@ -119,6 +119,7 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
         samples.add(NodeMetrics.knowsLeader, knowsLeader)
         samples.add(NodeMetrics.metadataOffset, view.image.nextOffset.rawValue)
         samples.add(NodeMetrics.activeController, view.isActive ? 1 : 0)
+        if let epoch = view.quorum.epoch { samples.add(NodeMetrics.quorumEpoch, epoch.rawValue) }
         if let leading = view.quorum.leading {
             add(leading, since: view.isActive ? view.activeSince : nil, to: &samples)
         }
@@ -154,6 +155,10 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
         samples.add(NodeMetrics.underReplicated, health.underReplicated)
         samples.add(NodeMetrics.underMinISR, health.underMinISR)
         samples.add(NodeMetrics.offline, health.offline)
+        samples.add(NodeMetrics.atMinISR, health.atMinISR)
+        samples.add(NodeMetrics.reassigning, health.reassigning)
+        samples.add(NodeMetrics.withoutPreferredLeader, health.withoutPreferredLeader)
+        samples.add(NodeMetrics.topics, image.topics.count)
     }
 }
 

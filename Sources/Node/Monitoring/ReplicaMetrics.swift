@@ -22,6 +22,10 @@ struct ReplicaMetrics: Sendable {
     var followers: [NodeID: Lag] = [:]
     var waitingWrites = 0
     var waitingFetches = 0
+    var replication = ReplicationCounts()
+    var producers = 0
+    /// The largest distance from a leader's last stable offset to its high watermark.
+    var lastStableOffsetLag: Int64 = 0
     /// The size in bytes of the logs that this broker leads, by topic label.
     var topicSizes: [String: Int] = [:]
     /// The scheduling delay of each event loop, by index.
@@ -34,6 +38,9 @@ struct ReplicaMetrics: Sendable {
         metrics.others += more.others
         metrics.waitingWrites += more.waitingWrites
         metrics.waitingFetches += more.waitingFetches
+        metrics.replication += more.replication
+        metrics.producers += more.producers
+        metrics.lastStableOffsetLag = max(metrics.lastStableOffsetLag, more.lastStableOffsetLag)
         for (follower, lag) in more.followers { metrics.add(lag, of: follower) }
         metrics.topicSizes.merge(more.topicSizes, uniquingKeysWith: +)
         metrics.loopDelays.merge(more.loopDelays) { $1 }
@@ -53,7 +60,9 @@ extension ReplicaShard {
         let now = now
         var metrics = ReplicaMetrics()
         metrics.waitingFetches = waitingFetches.count
+        metrics.replication = replicationCounts
         for replica in replicas.values {
+            metrics.producers += replica.log?.producerStates.producers.count ?? 0
             if let leader = replica.leader {
                 metrics.leading += 1
                 metrics.waitingWrites += leader.awaitingReplicas.count + leader.awaitingDisk.count
@@ -61,6 +70,8 @@ extension ReplicaShard {
                     metrics.add(
                         ReplicaMetrics.Lag(records: lag.records, time: lag.time), of: lag.follower)
                 }
+                let unstable = replica.readableEnd(.uncommitted) - replica.readableEnd(.committed)
+                metrics.lastStableOffsetLag = max(metrics.lastStableOffsetLag, unstable)
                 let size = replica.log?.byteCount ?? 0
                 if size > 0 {
                     metrics.topicSizes[traffics.names.label(of: replica.topic), default: 0] += size

@@ -10,12 +10,18 @@ package struct ClusterHealth: Sendable, Equatable {
     package var offline = 0
     /// The partitions in any of these states, sorted by name.
     package var unhealthyPartitions: [HealthSummary.UnhealthyPartition] = []
+    /// The under-replicated partitions that have exactly min ISR.
+    package var atMinISR = 0
+    package var reassigning = 0
+    package var withoutPreferredLeader = 0
 
     /// Scans all partitions, which can take milliseconds; do not call it on an event loop.
     package init(_ image: MetadataImage) {
         for topic in image.topics.values {
             for (number, state) in topic.partitions.enumerated() {
                 partitions += 1
+                if state.isBeingReassigned { reassigning += 1 }
+                if state.leader != state.preferredLeader { withoutPreferredLeader += 1 }
                 let wanted = state.finalReplicas.count
                 guard state.isr.count < wanted || state.leader == nil else { continue }
                 // As on the leader, replicas that are being added do not raise min ISR.
@@ -24,6 +30,7 @@ package struct ClusterHealth: Sendable, Equatable {
                 if state.isr.count < wanted { underReplicated += 1 }
                 if state.leader == nil { offline += 1 }
                 if state.isr.count < minimum { underMinISR += 1 }
+                if state.isr.count == minimum, state.leader != nil { atMinISR += 1 }
                 unhealthyPartitions.append(
                     HealthSummary.UnhealthyPartition(
                         topic: topic.name, partition: Int32(clamping: number),

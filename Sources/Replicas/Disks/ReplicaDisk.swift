@@ -2,13 +2,14 @@ import Essentials
 import Glibc
 package import Storage
 import Synchronization
+import Telemetry
 
 /// A log directory with its flusher and I/O threads.
 ///
 /// A failure is final for this object; `ReplicaDisks.reopen` replaces it.
 package final class ReplicaDisk: Sendable {
     package let directory: LogDirectory
-    let flusher: LogFlusher
+    package let flusher: LogFlusher
     /// The file system through which all writes to `directory` go.
     let fence: FencedFileSystem
     /// The contents of `meta.properties`, which distinguish the directory from another mount at the same path.
@@ -44,7 +45,7 @@ package final class ReplicaDisk: Sendable {
         // Without a volume the flusher syncs each log on its own, which is always correct.
         flusher = LogFlusher(
             volume: (try? directory.fileSystem.volume(of: directory.path)) ?? nil,
-            threads: Self.flushThreads)
+            threads: Self.flushThreads, syncTimes: failed?.flusher.syncTimes ?? .prometheus)
     }
 
     package var hasFailed: Bool { directory.health.failure != nil }

@@ -62,6 +62,7 @@ package final class ReplicaShard: @unchecked Sendable {
     package let waitingFetches = WaitingFetches()
     /// The client traffic by topic, for metrics.
     package let traffics: TopicTrafficRegistry
+    package internal(set) var replicationCounts = ReplicationCounts()
     /// The recent produce latencies, for the adaptive replication throttle.
     var produceLatencies = DurationHistogram.writeLatencies
     /// The replicas to flush at the end of this event loop tick.

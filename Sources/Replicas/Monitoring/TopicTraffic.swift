@@ -7,11 +7,15 @@ import Synchronization
 package final class TopicTraffic: Sendable {
     private let received = Atomic<Int>(0)
     private let sent = Atomic<Int>(0)
+    private let receivedRecords = Atomic<Int>(0)
+    private let sentRecords = Atomic<Int>(0)
     private let requests = Atomic<Int>(0)
 
-    func count(bytesIn: Int, bytesOut: Int) {
+    func count(bytesIn: Int, bytesOut: Int, recordsIn: Int, recordsOut: Int) {
         Self.add(bytesIn, to: received)
         Self.add(bytesOut, to: sent)
+        Self.add(recordsIn, to: receivedRecords)
+        Self.add(recordsOut, to: sentRecords)
         Self.add(1, to: requests)
     }
 
@@ -22,17 +26,23 @@ package final class TopicTraffic: Sendable {
     var counts: Counts {
         Counts(
             received: received.load(ordering: .relaxed), sent: sent.load(ordering: .relaxed),
+            receivedRecords: receivedRecords.load(ordering: .relaxed),
+            sentRecords: sentRecords.load(ordering: .relaxed),
             requests: requests.load(ordering: .relaxed))
     }
 
     package struct Counts: Sendable {
         package var received = 0
         package var sent = 0
+        package var receivedRecords = 0
+        package var sentRecords = 0
         package var requests = 0
 
         package static func + (left: Counts, right: Counts) -> Counts {
             Counts(
                 received: left.received + right.received, sent: left.sent + right.sent,
+                receivedRecords: left.receivedRecords + right.receivedRecords,
+                sentRecords: left.sentRecords + right.sentRecords,
                 requests: left.requests + right.requests)
         }
     }

@@ -181,6 +181,7 @@ extension Replica {
             guard appends.isReady(log) else { return .failed }
             let offsets = try log.appendAsFollower(
                 bytes, leaderEpoch: delivery.requested.leaderEpoch)
+            shard.replicationCounts.receivedBytes += bytes.readableBytes
             follower.lastWarning = nil
             follower.core.appended(to: offsets.upperBound, lastEpoch: log.latestEpoch)
             timer.arm()

@@ -192,7 +192,7 @@ extension Replica {
                 let offsets = try log.appendAsLeader(
                     stored, headers, after: admission.duplicates, leaderEpoch: leader.leaderEpoch)
                 (start, end) = (offsets.lowerBound, offsets.upperBound)
-                traffic.record(bytesIn: stored.readableBytes)
+                traffic.record(bytesIn: stored.readableBytes, recordsIn: Int(end - start))
                 withLeader {
                     $0.appended(to: end, lastContact: leader.lastContact, now: shard.now)
                 }

@@ -118,6 +118,7 @@ extension Replica {
             response.hasMore = batches.end < log.logEndOffset
             response.content = .batches(batches.bytes)
             try checkRepeated(fetch, batches.bytes, by: leader)
+            shard.replicationCounts.sentBytes += batches.bytes.readableBytes
         } catch {
             storageFailed(error, readingAt: fetch.position)
             environment.logger.debug(

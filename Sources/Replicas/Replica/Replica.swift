@@ -266,6 +266,9 @@ package final class Replica: @unchecked Sendable {
         self.settings = settings
         let old = assignment
         assignment = newAssignment
+        if let old, newAssignment.leader == environment.nodeID {
+            shard.replicationCounts.recordISRChange(from: old.isr, to: newAssignment.isr)
+        }
         if old?.leader != newAssignment.leader { producers.leaderChanged() }
         switch phase {
         case .open(let opened, let role):

@@ -15,13 +15,13 @@ package struct ReplicaTraffic: ReplicaComponent {
     /// Whether clients have used the replica recently.
     var isActive: Bool { replica.trafficState.meter != nil }
 
-    /// Counts one request and the bytes of records that it wrote or read.
-    package func record(bytesIn: Int = 0, bytesOut: Int = 0) {
+    /// Counts one request and the records that it wrote or read.
+    package func record(bytesIn: Int = 0, bytesOut: Int = 0, recordsIn: Int = 0, recordsOut: Int = 0) {
         if !isActive {
             startMeter()
             shard.watchTraffic(of: replica)
         }
-        replica.trafficState.meter?.count(bytesIn: bytesIn, bytesOut: bytesOut, now: shard.now)
+        replica.trafficState.meter?.count(bytesIn: bytesIn, bytesOut: bytesOut, recordsIn: recordsIn, recordsOut: recordsOut, now: shard.now)
     }
 
     /// Discards the measurements, because another broker leads and measures from now on.
