@@ -210,7 +210,9 @@ struct KafkaTransactions: Sendable {
         }
         let requests = topics.flatMap { topic in
             topic.numbers.map {
-                ProducersRequest(partition: PartitionName(topic: topic.name, partition: $0), allowsFollower: true)
+                ProducersRequest(
+                    partition: PartitionName(topic: topic.name, partition: $0), allowsFollower: true
+                )
             }
         }
         partitions.performAll(
@@ -248,7 +250,8 @@ struct KafkaTransactions: Sendable {
                 if commits { return .invalidRequest }
                 guard case .failure(let error)? = rest.popFirst() else { return nil }
                 // Admin clients retry this error, but not those of coordinators.
-                let isTransient = error.groupCode.isCoordinatorError || error.code == .concurrentTransactions
+                let isTransient =
+                    error.groupCode.isCoordinatorError || error.code == .concurrentTransactions
                 return isTransient ? .notLeaderOrFollower : error.kafkaCode
             }
             let markers = request.markers.map { marker in
@@ -256,7 +259,8 @@ struct KafkaTransactions: Sendable {
                     Written.Topic(
                         name: topic.name,
                         partitions: topic.partitions.map {
-                            Written.Topic.Partition(partition: $0, error: nextError(commits: marker.committed))
+                            Written.Topic.Partition(
+                                partition: $0, error: nextError(commits: marker.committed))
                         })
                 }
                 return Written(producerID: marker.producerID, topics: topics)

@@ -77,7 +77,9 @@ package final class LogFlusher: @unchecked Sendable {
         syncTimes: DurationHistogram = DurationHistogram(bounds: [])
     ) {
         self.volume = volume
-        state = State(maxLargeCount: max(1, count / 4), costs: FlushCosts(threads: count), syncTimes: syncTimes)
+        state = State(
+            maxLargeCount: max(1, count / 4), costs: FlushCosts(threads: count),
+            syncTimes: syncTimes)
         for _ in 0..<max(1, count) {
             guard let thread = SystemThread(name: "log-flusher", { self.run() }) else { break }
             threads.append(thread)

@@ -389,7 +389,8 @@ package struct TransactionCoordinator: Sendable {
                 throw Failure(
                     .invalidTransactionState,
                     "the transaction is not hanging; find the transactional id of producer \(producer.id) with"
-                        + " `millrace transaction list`, and abort all of it: millrace transaction abort ID")
+                        + " `millrace transaction list`, and abort all of it: millrace transaction abort ID"
+                )
             }
             abort(transaction, of: id, recoverableBy: producer)
             return nil

@@ -40,15 +40,17 @@ import Transactions
         }
 
         func fence(
-        _ producer: ProducerEpoch, abortsOngoing: Bool, in partition: Int32,
-        at coordinator: BrokerRegistration, _ call: ServiceCall<Void>) {
+            _ producer: ProducerEpoch, abortsOngoing: Bool, in partition: Int32,
+            at coordinator: BrokerRegistration, _ call: ServiceCall<Void>
+        ) {
             track("fence", coordinator)
             call.succeed(())
         }
 
         func abortTransaction(
-        in partition: PartitionName, start: Offset, at leader: BrokerRegistration,
-        _ call: ServiceCall<Void>) {
+            in partition: PartitionName, start: Offset, at leader: BrokerRegistration,
+            _ call: ServiceCall<Void>
+        ) {
             track("abort", leader)
             call.succeed(())
         }

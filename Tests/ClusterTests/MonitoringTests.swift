@@ -65,7 +65,8 @@ extension ClusterTests {
                 func sum(_ series: String, at brokers: [Int] = [1, 2, 3]) async throws -> Double {
                     var sum = 0.0
                     for id in brokers {
-                        let page = try await get("/metrics", at: try cluster.node(id).port, on: cluster)
+                        let page = try await get(
+                            "/metrics", at: try cluster.node(id).port, on: cluster)
                         sum += value(series, in: page) ?? 0
                     }
                     return sum

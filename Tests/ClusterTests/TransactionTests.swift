@@ -13,6 +13,53 @@ extension ClusterTests {
             return nil
         }
 
+        @Test(
+            "T7: only a hanging transaction is aborted in one partition, and its producer is fenced"
+        )
+        func hangingTransaction() async throws {
+            try await Cluster.with(settings: Cluster.smallInternalTopics) { cluster in
+                try await cluster.millrace("topic", "create", "t", "--partitions", "1")
+                var producer: [String: Any] = [:]
+                try await eventually("the producer is initialized") {
+                    let response = try await cluster.curl(
+                        "Transactions/Initialize",
+                        #"{"transactionalId": "lost", "timeoutMs": 600000}"#)
+                    producer = response.body
+                    return response.status == 200
+                }
+                producer["topic"] = "t"
+                producer["records"] = [["value": ["text": "hanging"]]]
+                let write = String(
+                    decoding: try JSONSerialization.data(withJSONObject: producer), as: UTF8.self)
+                let abort = #"{"topic": "t", "transactionStart": 0}"#
+                func expect(_ method: String, _ json: String, error: String? = nil) async throws {
+                    try await eventually("\(method) responds with \(error ?? "no error")") {
+                        let response = try await cluster.curl(method, json)
+                        return error == nil ? response.status == 200 : response.error == error
+                    }
+                }
+                let (files, data) = (FileManager.default, try cluster.node(1).dataDir)
+                try await cluster.stop()
+                try files.copyItem(atPath: data, toPath: data + ".old")
+                try await cluster.start()
+                try await expect("Broker/Produce", write)
+                try await expect("Transactions/AbortInPartition", abort, error: "INVALID_TXN_STATE")
+
+                // Everything but the topic returns to the time before the transaction.
+                try await cluster.stop()
+                try? files.removeItem(atPath: data + ".old/t-0")
+                try files.moveItem(atPath: data + "/t-0", toPath: data + ".old/t-0")
+                try files.removeItem(atPath: data)
+                try files.moveItem(atPath: data + ".old", toPath: data)
+                try await cluster.start()
+                try await expect("Transactions/AbortInPartition", abort)
+                try await expect("Broker/Produce", write, error: "INVALID_PRODUCER_EPOCH")
+                try await expect(
+                    "Broker/Produce", #"{"topic": "t", "records": [{"value": {"text": "after"}}]}"#)
+                #expect(try await cluster.committedValues(of: "t") == ["after"])
+            }
+        }
+
         @Test func transactionsCommitAbortFenceAndOutliveTheirProducer() async throws {
             try await Cluster.with(brokers: 2, settings: Cluster.smallInternalTopics) { cluster in
                 try await cluster.millrace("topic", "create", "accounts", "--partitions", "1")

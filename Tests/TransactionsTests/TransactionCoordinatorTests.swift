@@ -112,7 +112,8 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
     func fenceCommitting(keepsEpoch: Bool) throws {
         var bench = Fixture()
         let producer = try bench.open()
-        try bench.perform(keepsEpoch ? .endInSameEpoch(commits: true, by: producer) : commit(producer))
+        try bench.perform(
+            keepsEpoch ? .endInSameEpoch(commits: true, by: producer) : commit(producer))
         let response = try? bench.sendRequest(.fence(producer, abortsOngoing: true))?.get()
         #expect(response == nil && bench.state == "PrepareCommit")
     }
@@ -134,7 +135,9 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
     func exhaustedProducerIsFound() throws {
         var bench = Fixture()
         let producer = ProducerEpoch(id: 7, epoch: .max - 1)
-        bench.log = [Transaction.record(Transaction(producer: producer, timeout: .seconds(60)), of: "t")]
+        bench.log = [
+            Transaction.record(Transaction(producer: producer, timeout: .seconds(60)), of: "t")
+        ]
         try bench.takeOver()
         try bench.perform(.add([first], by: producer))
         try bench.perform(.end(commits: true, by: producer, spareID: 8))

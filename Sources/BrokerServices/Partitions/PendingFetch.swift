@@ -187,7 +187,9 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
         markDone()
         if case .success(let outcome) = result, outcome.batches.readableBytes > 0 {
             replica.environment.servedBytes.add(outcome.batches.readableBytes)
-            replica.traffic.record(bytesOut: outcome.batches.readableBytes, recordsOut: RecordBatches.recordCount(of: outcome.batches))
+            replica.traffic.record(
+                bytesOut: outcome.batches.readableBytes,
+                recordsOut: RecordBatches.recordCount(of: outcome.batches))
         }
         let brokerStatus = brokerStatus()
         guard !brokerStatus.isFenced else {

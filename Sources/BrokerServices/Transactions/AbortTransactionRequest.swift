@@ -35,7 +35,8 @@ package struct AbortTransactionRequest: PartitionRequest {
         self.target = target
     }
 
-    package func serve(on replica: Replica, in service: PartitionService, _ call: ServiceCall<Void>) {
+    package func serve(on replica: Replica, in service: PartitionService, _ call: ServiceCall<Void>)
+    {
         let found: ServiceCall<OpenTransaction?> = call.step { open throws(Failure) in
             guard let open else { return call.succeed(()) }
             guard let transactions = service.transactions else {
@@ -63,7 +64,8 @@ package struct AbortTransactionRequest: PartitionRequest {
             peers.abortTransaction(in: partition, start: start, at: leader, call)
         case .producer:
             call.fail(
-                Failure(.notLeaderOrFollower, "broker \(leader.id) leads \(partition); retry there"))
+                Failure(.notLeaderOrFollower, "broker \(leader.id) leads \(partition); retry there")
+            )
         }
     }
 

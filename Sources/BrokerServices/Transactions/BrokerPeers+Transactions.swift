@@ -49,7 +49,8 @@ extension BrokerPeers: TransactionPeers {
 
     package func fence(
         _ producer: ProducerEpoch, abortsOngoing: Bool, in partition: Int32,
-        at coordinator: BrokerRegistration, _ call: ServiceCall<Void>) {
+        at coordinator: BrokerRegistration, _ call: ServiceCall<Void>
+    ) {
         let request = WireFenceProducerRequest.with {
             $0.coordinatorPartition = partition
             $0.producer = producer.wire
@@ -65,7 +66,8 @@ extension BrokerPeers: TransactionPeers {
 
     package func abortTransaction(
         in partition: PartitionName, start: Offset, at leader: BrokerRegistration,
-        _ call: ServiceCall<Void>) {
+        _ call: ServiceCall<Void>
+    ) {
         let request = WireAbortInPartitionRequest.with {
             ($0.topic, $0.partition) = (partition.topic, partition.partition)
             $0.transactionStart = start.rawValue

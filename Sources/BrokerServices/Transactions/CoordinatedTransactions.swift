@@ -61,7 +61,8 @@ package final class CoordinatedTransactions: CoordinatedState {
         guard let id = coordinator.transactionalID(ofProducer: producer.id) else {
             return log.respond(call) { () throws(Failure) in }
         }
-        try perform(.fence(producer, abortsOngoing: abortsOngoing), for: id, call.converting { _ in })
+        try perform(
+            .fence(producer, abortsOngoing: abortsOngoing), for: id, call.converting { _ in })
     }
 
     private func apply(_ output: TransactionOutput) {

@@ -193,7 +193,8 @@ package final class TransactionService: Sendable {
                 return part.fail(
                     Failure(
                         .coordinatorNotAvailable,
-                        "\(CoordinatedTransactions.topic)-\(number) has no leader; retry when one of its replicas is online"))
+                        "\(CoordinatedTransactions.topic)-\(number) has no leader; retry when one of its replicas is online"
+                    ))
             }
             if leader == coordinators.local {
                 fence(producer, abortsOngoing: abortsOngoing, in: number, part)
@@ -205,7 +206,8 @@ package final class TransactionService: Sendable {
 
     /// Fences a producer in one partition of `__transaction_state`, which this broker must lead.
     package func fence(
-        _ producer: ProducerEpoch, abortsOngoing: Bool, in partition: Int32, _ call: ServiceCall<Void>
+        _ producer: ProducerEpoch, abortsOngoing: Bool, in partition: Int32,
+        _ call: ServiceCall<Void>
     ) {
         guard let coordinator = coordinators[partition] else {
             return call.fail(

@@ -163,7 +163,8 @@ package enum NodeMetrics {
     // Kafka: kafka.cluster:type=Partition,name=LastStableOffsetLag
     package static let lastStableOffsetLag = Metric.gauge(
         "millrace_last_stable_offset_lag_records",
-        "Maximum number of records that open transactions hold back, over the partitions that this broker leads.")
+        "Maximum number of records that open transactions hold back, over the partitions that this broker leads."
+    )
     // Labels: topic
     // Kafka: kafka.log:type=Log,name=Size
     package static let topicSize = Metric.gauge(

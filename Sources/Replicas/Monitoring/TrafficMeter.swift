@@ -27,10 +27,13 @@ final class TrafficMeter {
         lastTraffic = now
     }
 
-    func count(bytesIn: Int, bytesOut: Int, recordsIn: Int = 0, recordsOut: Int = 0, now: MonotonicTime) {
+    func count(
+        bytesIn: Int, bytesOut: Int, recordsIn: Int = 0, recordsOut: Int = 0, now: MonotonicTime
+    ) {
         counted += Traffic(Double(bytesIn), Double(bytesOut), 1, 0)
         lastTraffic = now
-        topic?.count(bytesIn: bytesIn, bytesOut: bytesOut, recordsIn: recordsIn, recordsOut: recordsOut)
+        topic?.count(
+            bytesIn: bytesIn, bytesOut: bytesOut, recordsIn: recordsIn, recordsOut: recordsOut)
     }
 
     func isIdle(now: MonotonicTime) -> Bool { now - lastTraffic > Self.idleTimeout }

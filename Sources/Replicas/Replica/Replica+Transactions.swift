@@ -181,7 +181,8 @@ extension Replica {
         do throws(LogError) {
             aborted = try log.abortedTransactions(from: start, below: start + 1)
         } catch {
-            throw Failure(error.code, "failed to read the transaction's outcome in \(name): \(error)")
+            throw Failure(
+                error.code, "failed to read the transaction's outcome in \(name): \(error)")
         }
         guard aborted.contains(where: { $0.firstOffset == start }) else {
             throw Failure(

@@ -16,12 +16,16 @@ package struct ReplicaTraffic: ReplicaComponent {
     var isActive: Bool { replica.trafficState.meter != nil }
 
     /// Counts one request and the records that it wrote or read.
-    package func record(bytesIn: Int = 0, bytesOut: Int = 0, recordsIn: Int = 0, recordsOut: Int = 0) {
+    package func record(
+        bytesIn: Int = 0, bytesOut: Int = 0, recordsIn: Int = 0, recordsOut: Int = 0
+    ) {
         if !isActive {
             startMeter()
             shard.watchTraffic(of: replica)
         }
-        replica.trafficState.meter?.count(bytesIn: bytesIn, bytesOut: bytesOut, recordsIn: recordsIn, recordsOut: recordsOut, now: shard.now)
+        replica.trafficState.meter?.count(
+            bytesIn: bytesIn, bytesOut: bytesOut, recordsIn: recordsIn, recordsOut: recordsOut,
+            now: shard.now)
     }
 
     /// Discards the measurements, because another broker leads and measures from now on.

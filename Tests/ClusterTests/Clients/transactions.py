@@ -2,6 +2,7 @@
 
 import asyncio
 import socket
+import contextlib
 import sys
 import time
 from pathlib import Path
@@ -157,9 +158,15 @@ def an_abort_in_one_partition_aborts_the_whole_transaction():
         producer.produce("halted", "aborted", partition=number)
     producer.flush()
     admin, partition = kafka.KafkaAdminClient(bootstrap_servers=BOOTSTRAP), kafka.TopicPartition("halted", 1)
-    # One of the brokers is the follower.
-    (state,), (other,) = (admin.describe_producers([partition], id)[partition].active_producers for id in (1, 2))
-    assert state == other and state.current_transaction_start_offset == 0, (state, other)
+    # One of the brokers is the follower, which may lag.
+    for broker in (1, 2):
+        states, end = [], time.monotonic() + 60
+        while not states:
+            assert time.monotonic() < end, broker
+            with contextlib.suppress(kafka.errors.BrokerResponseError):
+                states = admin.describe_producers([partition], broker)[partition].active_producers
+        (state,) = states
+        assert state.current_transaction_start_offset == 0, state
     spec = kafka.admin.AbortTransactionSpec(partition, state.producer_id, state.producer_epoch)
     try:
         admin.abort_transaction(spec._replace(producer_epoch=state.producer_epoch + 1))
