@@ -79,7 +79,7 @@ extension ControllerState {
         guard growth.assignments.isEmpty else {
             guard growth.assignments.count == new else {
                 throw Failure(
-                    .invalidPartitions,
+                    .invalidReplicaAssignment,
                     "\(growth.assignments.count) assignments for \(new) new partitions; give one each"
                 )
             }
@@ -90,9 +90,11 @@ extension ControllerState {
         }
         guard new > 0 else { return [] }
         let brokers = try brokersForReplicas()
-        try check(replicationFactor: replicas, brokers)
+        let inactive = try inactiveReplicas(replicationFactor: replicas, brokers)
         try checkLimits(adding: new * replicas, to: topic.name, of: topic.owner)
         var placement = ReplicaPlacement(brokers: brokers, continuing: topic.partitions)
-        return (0..<new).map { _ in placement.next(replicas: replicas) }
+        return (topic.partitions.count..<growth.partitions).map {
+            placement.next(replicas: replicas) + inactive($0)
+        }
     }
 }

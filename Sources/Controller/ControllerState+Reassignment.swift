@@ -99,21 +99,22 @@ extension ControllerState {
             return try checkRemoval(state.addingReplicas, of: state, request, in: image)
         }
         guard Set(request.replicas).count == request.replicas.count else {
-            throw Failure(.invalidRequest, "a broker is listed twice")
+            throw Failure(.invalidReplicaAssignment, "a broker is listed twice")
         }
         for broker in request.replicas where !settled.contains(broker) {
             guard let registration = image.brokers[broker] else {
-                throw Failure(.invalidRequest, "broker \(broker) is not registered")
+                throw Failure(.invalidReplicaAssignment, "broker \(broker) is not registered")
             }
             if state.addingReplicas.contains(broker) { continue }
-            guard registration.isActive else {
+            // An operator may name a broker that is down, as in Kafka; in a computed plan it means that the plan is stale.
+            guard registration.isActive || request.pinning == .pin else {
                 throw Failure(
-                    .invalidRequest,
+                    .invalidReplicaAssignment,
                     "broker \(broker) is not active; start it before assigning replicas to it")
             }
             guard !image.isCordoned(broker) else {
                 throw Failure(
-                    .invalidRequest,
+                    .invalidReplicaAssignment,
                     "broker \(broker) is cordoned, and gets no new replicas; `millrace cluster uncordon "
                         + "\(broker)` changes that")
             }

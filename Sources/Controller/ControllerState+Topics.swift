@@ -153,25 +153,19 @@ extension ControllerState {
                     + "partitions, not \(partitions)")
         }
         let brokers = try brokersForReplicas()
-        // The replication factor is permanent, so brokers that are temporarily down count too. They get replicas only
-        // where too few brokers are active.
-        let absent = image.brokers.keys.filter { !image.isActive($0) && !image.isCordoned($0) }
-            .sorted()
         let replicas =
             topic.replicationFactor == 0
             ? defaults.defaultReplicationFactor
-                ?? min(3, brokers.count + absent.count) : topic.replicationFactor
-        let missing = replicas > brokers.count ? replicas - brokers.count : 0
-        if missing == 0 || missing > absent.count {
-            try check(replicationFactor: replicas, brokers)
-        }
+                ?? min(3, brokers.count + inactiveBrokers.count) : topic.replicationFactor
+        let inactive = try inactiveReplicas(replicationFactor: replicas, brokers)
         try checkLimits(adding: partitions * replicas, to: topic.name, of: topic.owner)
         var placement = ReplicaPlacement(
             brokers: brokers, rotation: Int.random(in: 0..<brokers.count, using: &generator))
-        return (0..<partitions).map { number in
-            placement.next(replicas: replicas)
-                + (0..<missing).map { absent[(number + $0) % absent.count] }
-        }
+        return (0..<partitions).map { placement.next(replicas: replicas) + inactive($0) }
+    }
+
+    private var inactiveBrokers: [NodeID] {
+        image.brokers.keys.filter { !image.isActive($0) && !image.isCordoned($0) }.sorted()
     }
 
     /// Returns the brokers that may get new replicas, sorted by id; never empty.
@@ -194,16 +188,23 @@ extension ControllerState {
         }
     }
 
-    func check(
+    /// Returns a function from a partition number to the replicas that it needs in addition to those on `brokers`.
+    ///
+    /// The replication factor is permanent, so brokers that are temporarily down count too. They get replicas only
+    /// where too few brokers are active.
+    func inactiveReplicas(
         replicationFactor: Int, _ brokers: [ReplicaPlacement.Candidate]
-    ) throws(Failure) {
-        guard replicationFactor >= 1, replicationFactor <= brokers.count else {
+    ) throws(Failure) -> (Int) -> [NodeID] {
+        let inactive = inactiveBrokers
+        guard replicationFactor >= 1, replicationFactor <= brokers.count + inactive.count else {
             throw Failure(
                 .invalidReplicationFactor,
                 "replication factor \(replicationFactor) needs as many active brokers; there are "
                     + "\(brokers.count)"
                     + (brokers.count < image.activeBrokers.count ? " that are not cordoned" : ""))
         }
+        let missing = max(0, replicationFactor - brokers.count)
+        return { number in (0..<missing).map { inactive[(number + $0) % inactive.count] } }
     }
 
     private func checkAssignments(of topic: NewTopic) throws(Failure) -> [[NodeID]] {

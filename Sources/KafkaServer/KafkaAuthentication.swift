@@ -28,6 +28,8 @@ final class KafkaAuthentication {
     private let security: NodeSecurity
     private var phase = Phase.idle
     private var hasAuthenticated = false
+    /// After `SaslHandshake` version 0, both sides send SASL messages with only a size prefix.
+    private var usesBareMessages = false
 
     init(_ caller: Caller, security: NodeSecurity) {
         self.caller = caller
@@ -39,6 +41,14 @@ final class KafkaAuthentication {
 
     /// Whether the client must still authenticate.
     var isRequired: Bool { authenticator.requiresAuthentication(caller) }
+
+    /// Whether the client's next frame is a SASL message without a request header.
+    var expectsBareMessage: Bool {
+        switch phase {
+        case .chosen, .challenged: usesBareMessages
+        case .idle, .failed: false
+        }
+    }
 
     /// Whether the password or token that the client has authenticated with is still valid.
     var isCurrent: Bool { authenticator.isCurrent(caller) }
@@ -83,6 +93,11 @@ final class KafkaAuthentication {
         let authentication = call.exchange.authentication
         do throws(Failure) {
             let reply = try authentication.step(message)
+            if authentication.usesBareMessages {
+                var frame = ByteBuffer(integer: Int32(clamping: reply.utf8.count))
+                frame.writeString(reply)
+                return call.exchange.end(.response([frame], owners: []))
+            }
             call.respond(
                 .init(
                     authBytes: ByteBuffer(string: reply),
@@ -96,8 +111,10 @@ final class KafkaAuthentication {
                 return
             }
             authentication.phase = .failed
-            // Clients treat every error here as fatal, but retry after a disconnect.
-            if error.isRetriable { return call.disconnect(reason: error.message) }
+            // Clients treat every error here as fatal, but retry after a disconnect. A bare message has no error code.
+            if error.isRetriable || authentication.usesBareMessages {
+                return call.disconnect(reason: error.message)
+            }
             call.respond(.init(error: error.kafkaCode, errorMessage: error.message))
         }
     }
@@ -110,14 +127,13 @@ final class KafkaAuthentication {
 
     private func choose(_ mechanism: String, version: Int16) -> Kafka.SaslHandshake.Response {
         let offered = authenticator.mechanisms(for: caller).map(\.rawValue)
-        let error: ErrorCode? =
-            version == 0
-            ? .unsupportedVersion : offered.contains(mechanism) ? nil : .unsupportedSaslMechanism
+        let error: ErrorCode? = offered.contains(mechanism) ? nil : .unsupportedSaslMechanism
         if let error {
             audit.authenticationFailed(
                 caller, by: "none",
                 "SaslHandshake for '\(mechanism.truncated)' has failed: \(error.name)")
         }
+        usesBareMessages = version == 0
         phase = error == nil ? .chosen(mechanism: mechanism) : .failed
         return .init(error: error, mechanisms: offered)
     }

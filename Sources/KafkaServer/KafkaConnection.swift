@@ -82,7 +82,9 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         let limit = min(
             handler.maxRequestBytes, memory.budget.limits.largestRequest - Self.overheadBytes)
         frames = KafkaFrames { [routes = handler.routes, authentication] key in
-            if authentication.isRequired { return KafkaAuthentication.maxRequestBytes }
+            if authentication.isRequired || authentication.expectsBareMessage {
+                return KafkaAuthentication.maxRequestBytes
+            }
             return min(limit, routes[key]?.options.maxRequestBytes ?? Router.smallRequest)
         }
     }
@@ -128,12 +130,14 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     /// Splits `bytes` into requests, up to the first one that has to wait for memory.
     private func receive(_ bytes: ByteBuffer) {
         var rest = bytes
+        frames.hasHeaders = !authentication.expectsBareMessage
         do throws(Failure) {
             while lifecycle == .open, let frame = try frames.next(from: &rest, admit: admit) {
                 enqueue(frame)
             }
         } catch {
-            return disconnect(reason: error.message)
+            meter.recordError(0, error.kafkaCode.name)
+            return reject(error, header: nil)
         }
         readSize.expectedBytes = frames.missingBytes
         guard frames.isWaiting else { return }
@@ -182,9 +186,15 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         requestBytes += count
         var body = frame
         // A request with an unreadable header gets no route, and closes the connection when it starts.
-        let header =
-            (try? KafkaRequestHeader(from: &body))
-            ?? KafkaRequestHeader(apiKey: -1, version: -1, correlationID: 0, clientID: nil)
+        var header = KafkaRequestHeader(apiKey: -1, version: -1, correlationID: 0, clientID: nil)
+        if frames.hasHeaders {
+            header = (try? KafkaRequestHeader(from: &body)) ?? header
+        } else {
+            // With its size prefix, a bare SASL message is the body of a SaslAuthenticate request.
+            (header.apiKey, header.version) = (Kafka.SaslAuthenticate.key, 0)
+            body = ByteBuffer(integer: Int32(clamping: count))
+            body.writeImmutableBuffer(frame)
+        }
         exchanges.append(
             KafkaExchange(
                 header, body: body, byteCount: count, route: handler.routes[header.apiKey], on: self
@@ -265,7 +275,8 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         case .noResponse:
             break
         case .disconnect(let reason):
-            disconnect(reason: reason)
+            guard let rejection = exchange.rejection else { return disconnect(reason: reason) }
+            reject(rejection, header: exchange.header)
         }
     }
 
@@ -324,6 +335,11 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     // MARK: Closing
+
+    private func reject(_ failure: Failure, header: KafkaRequestHeader?) {
+        handler.rejections.warn(failure, header: header, peer: caller.address)
+        disconnect(reason: failure.message)
+    }
 
     /// Closes the connection once the written responses are sent.
     private func disconnect(reason: String) {

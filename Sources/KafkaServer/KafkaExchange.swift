@@ -49,6 +49,9 @@ final class KafkaExchange: @unchecked Sendable {
     /// Called once with the `Response`, or with `nil` if there is none; locked, because handlers run on any thread.
     let onOutcome = Mutex<(@Sendable ((any Sendable)?) -> Void)?>(nil)
 
+    /// Why the request reached no handler, if it is unsupported or malformed.
+    private(set) var rejection: Failure?
+
     /// The time spent waiting for new records, which does not count as latency.
     var idleTime = Duration.zero
     /// The request spans several event loop iterations, so the next pipelined request waits for its response.
@@ -153,6 +156,13 @@ final class KafkaExchange: @unchecked Sendable {
             return end(.disconnect(reason: reason))
         }
         guard let route, route.versions.contains(header.version) else {
+            let supported = route.map {
+                "versions \($0.versions.lowerBound) to \($0.versions.upperBound)"
+            }
+            rejection = Failure(
+                .unsupportedVersion,
+                "this node serves \(supported ?? "no version") of the API; check the client's version and configuration"
+            )
             return end(KafkaApiVersions.rejection(of: header, route: route))
         }
         // Requests without a quota need no grants, so that a client can replace an expired credential.
@@ -163,7 +173,9 @@ final class KafkaExchange: @unchecked Sendable {
         do throws(KafkaWireError) {
             try route.begin(self)
         } catch {
-            end(.disconnect(reason: "\(route.name) \(header.version) cannot be decoded: \(error)"))
+            let reason = "the request cannot be decoded: \(error)"
+            rejection = Failure(.invalidRequest, reason)
+            end(.disconnect(reason: reason))
         }
         body = ByteBuffer()
         if isTimed { connection.usage.count(time: Duration(eventLoop.now - startTime), of: caller) }
@@ -187,7 +199,9 @@ final class KafkaExchange: @unchecked Sendable {
     private func measure() {
         let time = (eventLoop.now - startTime).nanoseconds - idleTime.nanoseconds
         connection.meter.recordCompletion(route?.number ?? 0, nanoseconds: time)
-        if case .disconnect? = outcome {
+        if let rejection {
+            connection.meter.recordError(route?.number ?? 0, rejection.kafkaCode.name)
+        } else if case .disconnect? = outcome {
             connection.meter.recordError(route?.number ?? 0, "hang_up")
         }
         // These requests wait for other group members, so they are not logged as slow.

@@ -425,6 +425,10 @@ final class KafkaFetch: @unchecked Sendable {
         }
         for part in parts {
             var entry = Response.Topic.Partition(part, isolation: isolation)
+            // Clients of earlier versions do not know the error, and would not look for the new leader.
+            if call.version < 6, entry.error == .kafkaStorageError {
+                entry.error = .notLeaderOrFollower
+            }
             // Earlier versions have no field for the leader's address, and kafka-python fails on an unknown leader.
             if call.version >= 16, case .failure(let failure)? = part.result,
                 let name = try? name(of: part)

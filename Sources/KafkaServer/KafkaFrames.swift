@@ -7,6 +7,8 @@ import NIOCore
 struct KafkaFrames {
     /// Returns the maximum request size for an API key.
     private let limit: (Int16) -> Int
+    /// Whether frames begin with a request header; the SASL messages after `SaslHandshake` version 0 do not.
+    var hasHeaders = true
     private var frame = ByteBuffer()
     /// The size of the request being received; `nil` until it is admitted.
     private var size: Int?
@@ -51,7 +53,7 @@ struct KafkaFrames {
     private mutating func begin(_ admit: (Int) -> Bool) throws(Failure) {
         let length = Int(frame.getInteger(at: 0, as: Int32.self) ?? 0)
         let key = frame.getInteger(at: 4, as: Int16.self) ?? -1
-        guard length >= Self.minRequestBytes else {
+        guard length >= (hasHeaders ? Self.minRequestBytes : MemoryLayout.size(ofValue: key)) else {
             throw Failure(.invalidRequest, "invalid request size of \(length) bytes")
         }
         let limit = limit(key)

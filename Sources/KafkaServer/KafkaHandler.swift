@@ -15,6 +15,7 @@ package struct KafkaHandler: ProtocolHandler {
     let logger: Logger
     package let meters: CallMeters
     let log: CallLog
+    let rejections: RejectedRequestLog
 
     package init(
         routes: KafkaRoutes, maxRequestBytes: Int, security: NodeSecurity,
@@ -26,6 +27,7 @@ package struct KafkaHandler: ProtocolHandler {
         self.maxRequestBytes = maxRequestBytes
         self.security = security
         self.logger = logger
+        rejections = RejectedRequestLog(logger: logger)
         meters = CallMeters(protocol: "kafka", methods: routes.methodNames)
     }
 

@@ -12,6 +12,7 @@ struct KafkaListOffsets: Sendable {
         _ request: Kafka.ListOffsets.Request, for call: KafkaCall<Kafka.ListOffsets>
     ) {
         typealias Response = Kafka.ListOffsets.Response
+        guard call.version > 0 else { return listOffsetsV0(request, for: call) }
         // X4: repeated partitions are rejected, because each lookup may read old records from disk.
         let repeated = request.repeatedPartitions
         let version = call.version
@@ -53,7 +54,8 @@ struct KafkaListOffsets: Sendable {
                                 entry.offset = outcome.offset?.rawValue ?? -1
                                 entry.timestamp = outcome.timestamp ?? -1
                                 entry.leaderEpoch = outcome.leaderEpoch.rawValue
-                            case .failure(let failure)?: entry.error = failure.kafkaCode
+                            case .failure(let failure)?:
+                                entry.error = failure.listOffsetsCode(version: version)
                             case nil: entry.error = .requestTimedOut
                             }
                             return entry
@@ -61,6 +63,62 @@ struct KafkaListOffsets: Sendable {
                 }
                 call.respond(Response(topics: topics))
             })
+    }
+
+    /// Serves version 0, whose result is a descending list: the requested offset, and then the log start offset.
+    private func listOffsetsV0(
+        _ request: Kafka.ListOffsets.Request, for call: KafkaCall<Kafka.ListOffsets>
+    ) {
+        typealias Topic = Kafka.ListOffsets.Response.Topic
+        let repeated = request.repeatedPartitions
+        let wanted = request.topics.flatMap { topic in
+            topic.partitions.map { (PartitionName(topic: topic.name, partition: $0.partition), $0) }
+        }
+        let all: ServiceCall<[Result<[Int64], Failure>]> = call.forService { result in
+            var outcomes = ((try? result.get()) ?? []).makeIterator()
+            let topics = request.topics.map { topic in
+                Topic(
+                    name: topic.name,
+                    partitions: topic.partitions.map { partition in
+                        var entry = Topic.Partition(partition: partition.partition)
+                        switch outcomes.next() {
+                        case .success(let offsets)?: entry.offsets = offsets
+                        case .failure(let failure)?:
+                            entry.error = failure.listOffsetsCode(version: 0)
+                        case nil: entry.error = .requestTimedOut
+                        }
+                        return entry
+                    })
+            }
+            call.respond(.init(topics: topics))
+        }
+        all.performParts(count: wanted.count) { index, part in
+            let (name, partition) = wanted[index]
+            guard let spec = KafkaOffsetSpec(partition.timestamp, version: 0) else {
+                return part.fail(
+                    Failure(.unsupportedVersion, "the timestamp needs a later version"))
+            }
+            // X4: this version allows repetition, but a lookup by timestamp may read old records from disk.
+            guard partition.timestamp < 0 || !repeated.contains(name) else {
+                return part.fail(Failure(.invalidRequest, "the partition is listed twice"))
+            }
+            // The high watermark stands in for a timestamp after all records. It is read first, so that no record that
+            // arrives meanwhile is skipped.
+            let queries: [OffsetQuery] =
+                partition.timestamp < 0
+                ? [.earliest, spec.query] : [.earliest, .latest, spec.query]
+            let lookups: ServiceCall<[Result<OffsetOutcome, Failure>]> = part.converting {
+                outcomes throws(Failure) in
+                var found: [Int64] = []
+                for outcome in outcomes {
+                    if let offset = try outcome.get().offset { found.append(offset.rawValue) }
+                }
+                let offsets = Set(found.prefix(1)).union(found.suffix(1)).sorted(by: >)
+                return Array(offsets.prefix(max(0, Int(partition.maxOffsetCount))))
+            }
+            partitions.performAll(
+                queries.map { OffsetRequest(partition: name, query: $0) }, lookups)
+        }
     }
 
     func offsetForLeaderEpoch(
@@ -102,15 +160,16 @@ struct KafkaListOffsets: Sendable {
 
 extension Kafka.ListOffsets.Request {
     fileprivate var repeatedPartitions: Set<PartitionName> {
-        var known: Set<PartitionName> = []
-        var repeated: Set<PartitionName> = []
-        for topic in topics {
-            for partition in topic.partitions {
-                let name = PartitionName(topic: topic.name, partition: partition.partition)
-                if !known.insert(name).inserted { repeated.insert(name) }
-            }
-        }
-        return repeated
+        topics.flatMap { topic in
+            topic.partitions.map { PartitionName(topic: topic.name, partition: $0.partition) }
+        }.repeatedKeys { $0 }
+    }
+}
+
+extension Failure {
+    /// Clients know `OFFSET_NOT_AVAILABLE` only from version 5 on (KIP-207), and do not retry unknown errors.
+    fileprivate func listOffsetsCode(version: Int16) -> ErrorCode {
+        code == .offsetNotAvailable && version < 5 ? .leaderNotAvailable : kafkaCode
     }
 }
 

@@ -5,6 +5,7 @@ import KafkaWire
 import Metadata
 import NIOCore
 import NodeCore
+import Records
 import Replicas
 
 /// `Produce`: appends record batches to the partitions that this broker leads.
@@ -36,12 +37,24 @@ struct KafkaProduce: Sendable {
         }
         let options = AppendOptions(
             transactionalID: request.transactionalID, addsPartition: call.version >= 12)
+        // Kafka's timeout covers only replication, so clients may leave it at 0; here a write also waits for the disk.
+        let timeout: Duration =
+            acks == .all && request.timeoutMilliseconds > 0
+            ? .milliseconds(request.timeoutMilliseconds)
+            : max(.milliseconds(request.timeoutMilliseconds), ProduceRequest.defaultTimeout)
         let requests = request.topics.flatMap { topic in
             topic.partitions.map { partition in
-                ProduceRequest(
+                let batches = partition.records ?? ByteBuffer()
+                // As in Kafka, the batch decides whether a write is transactional, not the request's id.
+                let isTransactional =
+                    request.transactionalID != nil
+                    && (try? RecordBatchHeader(batches, at: batches.readerIndex))?.isTransactional
+                        == true
+                // A transaction must not commit records that a failover can lose, so acks=1 is raised.
+                return ProduceRequest(
                     partition: PartitionName(topic: topic.name, partition: partition.partition),
-                    batches: partition.records ?? ByteBuffer(), acks: acks,
-                    timeout: .milliseconds(max(0, request.timeoutMilliseconds)), options: options)
+                    batches: batches, acks: isTransactional && acks == .leader ? .all : acks,
+                    timeout: timeout, options: isTransactional ? options : AppendOptions())
             }
         }
         // Do not retain the batches while waiting for replication.

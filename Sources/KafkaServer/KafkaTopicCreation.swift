@@ -29,11 +29,13 @@ struct KafkaTopicCreation: Sendable {
         }
         let quota = KafkaMutationQuota(
             Kafka.CreateTopics.self, context, usage: admin.services.cluster.usage)
+        let repeated = request.topics.repeatedKeys { $0.name }
         // Stop if the client has disconnected; it will retry.
-        for topic in request.topics where !Task.isCancelled {
+        for topic in request.topics.withoutRepetition(by: { $0.name }) where !Task.isCancelled {
             response.topics.append(
                 await create(
-                    topic, validateOnly: request.validateOnly, within: quota, for: context.caller))
+                    topic, isRepeated: repeated.contains(topic.name),
+                    validateOnly: request.validateOnly, within: quota, for: context.caller))
         }
         guard !request.validateOnly else { return response }
         await admin.spread.waitForAllBrokers()
@@ -56,11 +58,13 @@ struct KafkaTopicCreation: Sendable {
     }
 
     private func create(
-        _ topic: Kafka.CreateTopics.Request.Topic, validateOnly: Bool,
+        _ topic: Kafka.CreateTopics.Request.Topic, isRepeated: Bool, validateOnly: Bool,
         within quota: KafkaMutationQuota, for caller: Caller
     ) async -> Kafka.CreateTopics.Response.Topic {
         var entry = Kafka.CreateTopics.Response.Topic(name: topic.name, configs: [])
         do {
+            if isRepeated { throw Failure.repeatedTopic }
+            try admin.services.cluster.authorize(.createTopic(topic.name), of: caller)
             if !validateOnly { try quota.check() }
             let created = try await admin.services.cluster.createTopic(
                 try NewTopic(topic), validateOnly: validateOnly, for: caller)
@@ -114,6 +118,11 @@ struct KafkaTopicCreation: Sendable {
 }
 
 extension Failure {
+    /// The error for a topic that one request creates, deletes or extends twice; neither entry takes effect.
+    static var repeatedTopic: Failure {
+        Failure(.invalidRequest, "the request has a duplicate of this topic; list each topic once")
+    }
+
     /// The error for a whole request that would create too many partitions, as in Kafka; `nil` within the limit.
     init?(partitionsInRequest count: Int) {
         guard count > Settings.maxPartitions else { return nil }
@@ -146,10 +155,16 @@ extension NewTopic {
             replicationFactor = max(0, Int(topic.replicationFactor))
             return
         }
+        guard topic.partitionCount == -1, topic.replicationFactor == -1 else {
+            throw Failure(
+                .invalidRequest,
+                "with an assignment, set the partition count and the replication factor to -1")
+        }
         let sorted = topic.assignments.sorted { $0.partition < $1.partition }
         guard sorted.enumerated().allSatisfy({ Int($0.element.partition) == $0.offset }) else {
             throw Failure(
-                .invalidRequest, "the assignment must list each partition once, starting at 0")
+                .invalidReplicaAssignment,
+                "the assignment must list each partition once, starting at 0")
         }
         assignments = sorted.map { $0.brokerIDs.map { NodeID($0) } }
     }

@@ -59,51 +59,6 @@ struct KafkaTransactions: Sendable {
         }
     }
 
-    func addPartitionsToTxn(
-        _ request: Kafka.AddPartitionsToTxn.Request, for call: KafkaCall<Kafka.AddPartitionsToTxn>
-    ) {
-        typealias Response = Kafka.AddPartitionsToTxn.Response
-        let image = partitions.metadata.current
-        var added: [Participant] = []
-        let errors = request.topics.map { topic -> [ErrorCode?] in
-            let found = image.topic(named: topic.name)
-            var topicError: ErrorCode? =
-                InternalTopics.contains(topic.name) ? .topicAuthorizationFailed : nil
-            do throws(Failure) {
-                try partitions.authorize(ProduceRequest.self, on: topic.name, of: call.caller)
-            } catch {
-                topicError = error.kafkaCode
-            }
-            return topic.partitions.map { number in
-                if let topicError { return topicError }
-                guard let found, found.partitions[checked: number] != nil else {
-                    return .unknownTopicOrPartition
-                }
-                added.append(.partition(TopicPartition(topic: found.id, partition: number)))
-                return nil
-            }
-        }
-        let respond = { (others: ErrorCode?) in
-            call.respond(
-                Response(
-                    topics: zip(request.topics, errors).map { topic, errors in
-                        Response.Topic(
-                            name: topic.name,
-                            partitions: zip(topic.partitions, errors).map {
-                                Response.Topic.Partition(partition: $0, error: $1 ?? others)
-                            })
-                    }))
-        }
-        // All are added, or none.
-        guard !added.isEmpty, errors.joined().allSatisfy({ $0 == nil }) else {
-            return respond(.operationNotAttempted)
-        }
-        transactions.perform(
-            .add(added, by: ProducerEpoch(id: request.producerID, epoch: request.producerEpoch)),
-            for: request.transactionalID,
-            call.forService { respond($0.code(supportsProducerFenced: call.version >= 2)) })
-    }
-
     func endTxn(_ request: Kafka.EndTxn.Request, for call: KafkaCall<Kafka.EndTxn>) {
         let serviceCall: ServiceCall<TransactionResponse> = call.forService { result in
             let next = try? result.get().producer
@@ -305,7 +260,7 @@ extension Result where Failure == Essentials.Failure {
     /// The error code for transaction APIs; `nil` for success.
     ///
     /// - Parameter knowsFencing: whether the request's version supports `PRODUCER_FENCED`.
-    fileprivate func code(supportsProducerFenced: Bool = true) -> ErrorCode? {
+    func code(supportsProducerFenced: Bool = true) -> ErrorCode? {
         guard case .failure(let error) = self else { return nil }
         return error.code == .producerFenced && !supportsProducerFenced
             ? .invalidProducerEpoch : error.groupCode

@@ -27,7 +27,7 @@ package struct BatchValidator: Sendable, Hashable {
 
     package init(
         maxBatchBytes: Int, maxDecompressedBytes: Int = Compression.maxDecompressedBytes,
-        compression: Compression? = nil, timestamps: Timestamps = .create(0...Int64.max),
+        compression: Compression? = nil, timestamps: Timestamps = .create(Int64.min...Int64.max),
         requiresKeys: Bool = false
     ) {
         self.maxBatchBytes = maxBatchBytes
@@ -157,9 +157,6 @@ package struct BatchValidator: Sendable, Hashable {
         guard Int64(header.recordCount) == Int64(header.lastOffsetDelta) + 1 else {
             throw .invalidHeader("record count and last offset delta differ")
         }
-        guard header.baseTimestamp >= -1, header.maxTimestamp >= -1 else {
-            throw .invalidTimestamp("a timestamp is negative")
-        }
         guard header.producerID >= -1 else { throw .invalidHeader("negative producer id") }
         // Without a producer id, epoch and sequence mean nothing, and clients differ in what they
         // write there.
@@ -184,10 +181,11 @@ package struct BatchValidator: Sendable, Hashable {
         let accepted: ClosedRange<Int64> =
             switch timestamps {
             case .create(let range): range
-            case .append: 0...Int64.max
+            case .append: Int64.min...Int64.max
             }
         var cursor = ByteCursor(records)
-        var maxTimestamp = Int64.min
+        // Indexes and retention treat records from before 1970 like those without a timestamp.
+        var maxTimestamp: Int64 = -1
         var refused: [Int32] = []
         var refusal: ErrorCode?
         var reason = ""
@@ -198,7 +196,7 @@ package struct BatchValidator: Sendable, Hashable {
             }
             let (timestamp, overflow) =
                 header.baseTimestamp.addingReportingOverflow(record.timestampDelta)
-            guard !overflow, timestamp >= -1 else {
+            guard !overflow else {
                 throw .invalidTimestamp("record \(index) has no valid timestamp")
             }
             let isInTime = timestamp == -1 || accepted.contains(timestamp)

@@ -6,6 +6,7 @@ extension ClusterTests {
     @Suite(.enabled(if: RunningProcess.python != nil)) struct SecurityTests {
         /// Each argument names a function in `Security/scenarios.py`, which starts its own cluster.
         @Test(arguments: [
+            "old_versions_and_rejections_match_kafka",
             "nothing_is_served_that_is_not_allowed",
             "every_way_to_sign_in_works_until_it_is_taken_away",
             "controllers_serve_kafka_admin_clients", "kafka_admin_clients_manage_quotas",

@@ -15,6 +15,8 @@ package enum TransactionOperation: Sendable {
     case write(id: String)
     /// Commits offsets in a transaction; the whole request is denied if one of `topics` is.
     case commitOffsets(id: String, group: String, topics: [String] = [])
+    /// Adds or verifies the partitions of any producer's transaction, as Kafka's brokers do (KIP-890).
+    case actAsBroker
     /// Describes a transaction, or finds its coordinator.
     case describe(id: String)
     /// Aborts a transaction that is identified by one of its partitions, and not by its transactional id.
@@ -52,6 +54,8 @@ package final class TransactionService: Sendable {
             try authorizer.require(
                 GroupAccess(.consume, group, topics: topics), in: groups.metadata.current,
                 of: caller)
+        case .actAsBroker:
+            try authorizer.require(.clusterAction, .cluster, of: caller)
         case .describe(let id):
             try authorizer.require(.describe, .transactionalID(id), of: caller)
         case .abortInPartition:
@@ -114,9 +118,12 @@ package final class TransactionService: Sendable {
 
     /// Serves the request if this broker is the coordinator, and otherwise fails it with `NOT_COORDINATOR`.
     package func perform(
-        _ request: TransactionRequest, for id: String, _ call: ServiceCall<TransactionResponse>
+        _ request: TransactionRequest, for id: String, asBroker: Bool = false,
+        _ call: ServiceCall<TransactionResponse>
     ) {
-        if let denial = denial(.write(id: id), of: call.caller) { return call.fail(denial) }
+        if let denial = denial(asBroker ? .actAsBroker : .write(id: id), of: call.caller) {
+            return call.fail(denial)
+        }
         coordinators.serve(id, call) { state throws(Failure) in
             try state.perform(request, for: id, call)
         }

@@ -8,6 +8,9 @@ import NodeCore
 
 /// `DescribeAcls`, `CreateAcls` and `DeleteAcls` (KIP-140).
 extension KafkaAdmin {
+    /// Few enough for one controller request, even with the longest names.
+    private static let changesPerRequest = 250
+
     func describeAcls(
         _ request: Kafka.DescribeAcls.Request, _ context: KafkaContext
     ) async -> Kafka.DescribeAcls.Response {
@@ -42,7 +45,8 @@ extension KafkaAdmin {
         }
         let failures = await alterAccess(found, as: .alterACLs, for: context.caller) {
             rules throws(Failure) in
-            rules.map { .rule($0, exists: false) }
+            // Deny ACLs come last, so that a deletion in several steps never grants access in between.
+            (rules.filter { !$0.denies } + rules.filter(\.denies)).map { .rule($0, exists: false) }
         }
         return .init(
             filterResults: zip(found, failures).map { rules, failure in
@@ -63,11 +67,15 @@ extension KafkaAdmin {
             do throws(Failure) {
                 // X8: authorize first, because the errors of `changes` reveal which users exist.
                 try services.cluster.authorize(operation, of: caller)
-                var request = WireAlterAccessRequest()
-                request.changes = try changes(item).map(\.wire)
-                request.validateOnly = validateOnly
-                let _: WireAlterAccessResponse = try await sendToController(
-                    "Access/AlterAccess", request, for: caller, as: operation)
+                var rest = try changes(item)[...]
+                repeat {
+                    var request = WireAlterAccessRequest()
+                    request.changes = rest.prefix(Self.changesPerRequest).map(\.wire)
+                    request.validateOnly = validateOnly
+                    let _: WireAlterAccessResponse = try await sendToController(
+                        "Access/AlterAccess", request, for: caller, as: operation)
+                    rest = rest.dropFirst(Self.changesPerRequest)
+                } while !rest.isEmpty
                 failures.append(nil)
             } catch {
                 failures.append(error)
@@ -136,6 +144,10 @@ extension ACL {
                 .invalidRequest,
                 "an ACL must allow or deny one operation on a topic, group, transactional id or the "
                     + "cluster, with a literal or prefixed pattern")
+        }
+        guard kind != .cluster || rule.resourceName == AccessResource.cluster.name else {
+            throw Failure(
+                .invalidRequest, "name the cluster resource '\(AccessResource.cluster.name)'")
         }
         self.init(
             rule.principal, operation,

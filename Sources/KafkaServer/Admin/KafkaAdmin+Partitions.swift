@@ -127,6 +127,7 @@ extension KafkaAdmin {
     ) async throws(Failure) -> [Kafka.AlterPartitionReassignments.Response.Topic] {
         typealias Topic = Kafka.AlterPartitionReassignments.Response.Topic
         var wire = WireAlterPartitionReassignmentsRequest()
+        var results: [String: [Topic.Partition]] = [:]
         for topic in request.topics {
             for partition in topic.partitions {
                 var reassignment = WireAlterPartitionReassignmentsRequest.Reassignment()
@@ -135,25 +136,24 @@ extension KafkaAdmin {
                 // A null list cancels the reassignment, as an empty one does in the gRPC API.
                 reassignment.replicas = partition.replicas ?? []
                 guard partition.replicas != [] else {
-                    throw Failure(
-                        .invalidReplicaAssignment,
-                        "\(topic.name)-\(partition.partition) needs at least one replica")
+                    results[topic.name, default: []].append(
+                        Topic.Partition(
+                            partition: partition.partition, error: .invalidReplicaAssignment,
+                            errorMessage: "a partition needs at least one replica"))
+                    continue
                 }
                 wire.reassignments.append(reassignment)
             }
         }
         let response: WireAlterPartitionReassignmentsResponse = try await sendToController(
             "Admin/AlterPartitionReassignments", wire, for: caller)
-        return Dictionary(grouping: response.results, by: \.topic).sorted { $0.key < $1.key }.map {
-            topic, results in
-            Topic(
-                name: topic,
-                partitions: results.map { result in
-                    Topic.Partition(
-                        partition: result.partition, error: ErrorCode(inResponse: result.error),
-                        errorMessage: result.errorMessage.isEmpty ? nil : result.errorMessage)
-                })
+        for result in response.results {
+            results[result.topic, default: []].append(
+                Topic.Partition(
+                    partition: result.partition, error: ErrorCode(inResponse: result.error),
+                    errorMessage: result.errorMessage.isEmpty ? nil : result.errorMessage))
         }
+        return results.sorted { $0.key < $1.key }.map { Topic(name: $0.key, partitions: $0.value) }
     }
 
     private func reassignments(

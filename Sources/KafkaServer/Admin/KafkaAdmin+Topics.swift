@@ -44,13 +44,20 @@ extension KafkaAdmin {
         // C12: topics are their ids. Resolve the names now: while the controller is slow, the client may time out,
         // delete the topic through another broker and recreate it, and the new topic must survive.
         if topics.contains(where: { find($0) == nil }) { await spread.waitForAllBrokers() }
-        let found = topics.map { find($0) }
-        for (topic, known) in zip(topics, found) where !Task.isCancelled {
+        let found = topics.map { (topic: $0, known: find($0)) }
+        // One topic may be listed by its name and by its id.
+        let repeated = found.repeatedKeys { $0.known?.name ?? $0.topic.key }
+        for (topic, known) in found.withoutRepetition(by: { $0.topic.key }) where !Task.isCancelled
+        {
             var entry = Kafka.DeleteTopics.Response.Topic(name: topic.name, topicID: topic.topicID)
             do throws(Failure) {
                 if let name = known?.name ?? topic.name {
                     try services.cluster.authorize(
                         .deleteTopic(name, isNamed: topic.topicID == .zero), of: caller)
+                }
+                if repeated.contains(known?.name ?? topic.key) { throw Failure.repeatedTopic }
+                guard topic.topicID == .zero ? topic.name != nil : (topic.name ?? "").isEmpty else {
+                    throw Failure(.invalidRequest, "specify either the topic's name or its id")
                 }
                 guard let known else {
                     if await services.hasStaleMetadata() {
@@ -103,9 +110,11 @@ extension KafkaAdmin {
         let quota = KafkaMutationQuota(
             Kafka.CreatePartitions.self, context, usage: services.cluster.usage)
         let limitError = Failure(partitionsInRequest: added)
-        for topic in request.topics where !Task.isCancelled {
+        let repeated = request.topics.repeatedKeys { $0.name }
+        for topic in request.topics.withoutRepetition(by: { $0.name }) where !Task.isCancelled {
             var entry = Kafka.CreatePartitions.Response.Result(name: topic.name)
             do throws(Failure) {
+                if repeated.contains(topic.name) { throw Failure.repeatedTopic }
                 if let limitError { throw limitError }
                 if !request.validateOnly { try quota.check() }
                 var growth = WireCreatePartitionsRequest()
@@ -177,6 +186,11 @@ extension KafkaReplicaAdmin {
                 call.respond(response)
             })
     }
+}
+
+extension Kafka.DeleteTopics.Request.Topic {
+    /// The name, or the id in a form that is not a valid name.
+    fileprivate var key: String { topicID == .zero ? name ?? "" : "#\(topicID)" }
 }
 
 extension Kafka.DescribeTopicPartitions.Response {

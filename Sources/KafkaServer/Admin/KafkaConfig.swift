@@ -37,6 +37,7 @@ struct KafkaConfig {
         typealias Config = Kafka.DescribeConfigs.Response.Result.Config
         var wire = Config(
             name: name, value: values.first?.value, readOnly: isReadOnly,
+            isDefault: values.first.map { $0.source == .builtIn } ?? true,
             configSource: values.first?.source.rawValue ?? -1, configType: type)
         if documentation { wire.documentation = self.documentation }
         if synonyms {

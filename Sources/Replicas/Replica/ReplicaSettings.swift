@@ -134,7 +134,7 @@ struct TimestampSettings: Equatable, Sendable {
         case .create:
             let (earliest, underflows) = wallClock.subtractingReportingOverflow(beforeMax)
             let (latest, overflows) = wallClock.addingReportingOverflow(afterMax)
-            let lower = underflows ? 0 : max(earliest, 0)
+            let lower = underflows ? .min : earliest
             return .create(lower...max(lower, overflows ? .max : latest))
         }
     }

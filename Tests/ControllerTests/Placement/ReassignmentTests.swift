@@ -185,13 +185,25 @@ import Testing
         #expect(try cluster.partition("t").replicas == [2, 4])
     }
 
-    @Test mutating func wrongTargetsAreRefusedOneByOne() throws {
+    @Test mutating func onlyAnOperatorMayMoveAReplicaToABrokerThatIsDown() throws {
         cluster.kill(6)
+        let computed = ReassignmentRequest(
+            topic: "t", partition: 0, replicas: [1, 6], pinning: .keep)
+        let outcomes = cluster.commit(try cluster.state.reassign([computed]))
+        #expect(outcomes.first?.failure?.code == .invalidReplicaAssignment)
+        #expect(try reassign([1, 6]) == nil)
+        #expect(try cluster.partition("t").isr.count == 3)
+        try cluster.start(6)
+        try inSync(1, 2, 3, 6)
+        #expect(try cluster.partition("t").replicas == [1, 6])
+    }
+
+    @Test mutating func wrongTargetsAreRefusedOneByOne() throws {
         cluster.commit(
             try cluster.state.alterConfigs(
                 of: .broker(5), [.init(name: "cordoned.log.dirs", operation: .set("*"))]))
-        for replicas in [[1, 1], [1, 9], [1, 6], [1, 5]] as [[NodeID]] {
-            #expect(try reassign(replicas)?.code == .invalidRequest, "\(replicas)")
+        for replicas in [[1, 1], [1, 9], [1, 5]] as [[NodeID]] {
+            #expect(try reassign(replicas)?.code == .invalidReplicaAssignment, "\(replicas)")
         }
         let outcomes = cluster.commit(
             try cluster.state.reassign([

@@ -30,6 +30,15 @@ import Testing
         #expect(cluster.image.topic(named: "t") == after)
     }
 
+    @Test func partitionsAreAddedWhileABrokerIsDown() throws {
+        var cluster = try TestCluster(brokers: 3)
+        try cluster.create("t", partitions: 1)
+        cluster.kill(3)
+        #expect(try grow(&cluster, to: 2).created == 1)
+        let state = try cluster.partition("t", 1)
+        #expect(state.replicas.sorted() == [1, 2, 3] && state.isr.sorted() == [1, 2])
+    }
+
     @Test func reducingThePartitionCountIsRejected() throws {
         var cluster = try TestCluster(brokers: 3)
         try cluster.create("t", partitions: 4)
@@ -44,7 +53,7 @@ import Testing
         #expect(thrownErrorCode { _ = try grow(&cluster, to: 10_001) } == .invalidPartitions)
         #expect(
             thrownErrorCode { _ = try grow(&cluster, to: 3, assignments: [[1, 2]]) }
-                == .invalidPartitions)
+                == .invalidReplicaAssignment)
         for wrong in [[1], [1, 1], [1, 9]] as [[NodeID]] {
             #expect(
                 thrownErrorCode { _ = try grow(&cluster, to: 2, assignments: [wrong]) }

@@ -7,7 +7,7 @@ extension Kafka {
     /// Moves replicas between the log directories of a broker.
     package enum AlterReplicaLogDirs: KafkaAPI {
         package static let key: Int16 = 34
-        package static let versions: ClosedRange<Int16> = 1...2
+        package static let versions: ClosedRange<Int16> = 0...2
         package static let firstFlexibleVersion: Int16 = 2
 
         package struct Request: KafkaStruct {

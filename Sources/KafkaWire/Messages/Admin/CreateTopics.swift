@@ -7,7 +7,7 @@ extension Kafka {
     /// Creates topics.
     package enum CreateTopics: KafkaAPI {
         package static let key: Int16 = 19
-        package static let versions: ClosedRange<Int16> = 2...7
+        package static let versions: ClosedRange<Int16> = 0...7
         package static let firstFlexibleVersion: Int16 = 5
 
         package struct Request: KafkaStruct {
@@ -26,17 +26,19 @@ extension Kafka {
             }
 
             package init(from reader: inout KafkaReader) throws(KafkaWireError) {
+                let version = reader.version
                 self.init()
                 topics = try reader.structures()
                 timeoutMilliseconds = try reader.integer()
-                validateOnly = try reader.bool()
+                if version >= 1 { validateOnly = try reader.bool() }
                 try reader.skipTaggedFields()
             }
 
             package func write(to writer: inout KafkaWriter) {
+                let version = writer.version
                 writer.structures(topics)
                 writer.integer(timeoutMilliseconds)
-                writer.bool(validateOnly)
+                if version >= 1 { writer.bool(validateOnly) }
                 writer.taggedFields(0)
             }
 
@@ -148,14 +150,16 @@ extension Kafka {
             }
 
             package init(from reader: inout KafkaReader) throws(KafkaWireError) {
+                let version = reader.version
                 self.init()
-                throttleMilliseconds = try reader.integer()
+                if version >= 2 { throttleMilliseconds = try reader.integer() }
                 topics = try reader.structures()
                 try reader.skipTaggedFields()
             }
 
             package func write(to writer: inout KafkaWriter) {
-                writer.integer(throttleMilliseconds)
+                let version = writer.version
+                if version >= 2 { writer.integer(throttleMilliseconds) }
                 writer.structures(topics)
                 writer.taggedFields(0)
             }
@@ -196,7 +200,7 @@ extension Kafka {
                     name = try reader.string()
                     if version >= 7 { topicID = try reader.id() }
                     error = try reader.error()
-                    errorMessage = try reader.nullableString()
+                    if version >= 1 { errorMessage = try reader.nullableString() }
                     if version >= 5 { partitionCount = try reader.integer() }
                     if version >= 5 { replicationFactor = try reader.integer() }
                     if version >= 5 { configs = try reader.nullableStructures() }
@@ -214,7 +218,7 @@ extension Kafka {
                     writer.string(name)
                     if version >= 7 { writer.id(topicID) }
                     writer.error(error)
-                    writer.errorMessage(errorMessage)
+                    if version >= 1 { writer.errorMessage(errorMessage) }
                     if version >= 5 { writer.integer(partitionCount) }
                     if version >= 5 { writer.integer(replicationFactor) }
                     if version >= 5 { writer.nullableStructures(configs) }

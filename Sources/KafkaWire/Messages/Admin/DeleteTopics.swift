@@ -7,7 +7,7 @@ extension Kafka {
     /// Deletes topics.
     package enum DeleteTopics: KafkaAPI {
         package static let key: Int16 = 20
-        package static let versions: ClosedRange<Int16> = 1...6
+        package static let versions: ClosedRange<Int16> = 0...6
         package static let firstFlexibleVersion: Int16 = 4
 
         package struct Request: KafkaStruct {
@@ -82,14 +82,16 @@ extension Kafka {
             }
 
             package init(from reader: inout KafkaReader) throws(KafkaWireError) {
+                let version = reader.version
                 self.init()
-                throttleMilliseconds = try reader.integer()
+                if version >= 1 { throttleMilliseconds = try reader.integer() }
                 topics = try reader.structures()
                 try reader.skipTaggedFields()
             }
 
             package func write(to writer: inout KafkaWriter) {
-                writer.integer(throttleMilliseconds)
+                let version = writer.version
+                if version >= 1 { writer.integer(throttleMilliseconds) }
                 writer.structures(topics)
                 writer.taggedFields(0)
             }

@@ -7,7 +7,7 @@ extension Kafka {
     /// Returns the configs of topics and brokers.
     package enum DescribeConfigs: KafkaAPI {
         package static let key: Int16 = 32
-        package static let versions: ClosedRange<Int16> = 1...4
+        package static let versions: ClosedRange<Int16> = 0...4
         package static let firstFlexibleVersion: Int16 = 4
 
         package struct Request: KafkaStruct {
@@ -29,7 +29,7 @@ extension Kafka {
                 let version = reader.version
                 self.init()
                 resources = try reader.structures()
-                includeSynonyms = try reader.bool()
+                if version >= 1 { includeSynonyms = try reader.bool() }
                 if version >= 3 { includeDocumentation = try reader.bool() }
                 try reader.skipTaggedFields()
             }
@@ -37,7 +37,7 @@ extension Kafka {
             package func write(to writer: inout KafkaWriter) {
                 let version = writer.version
                 writer.structures(resources)
-                writer.bool(includeSynonyms)
+                if version >= 1 { writer.bool(includeSynonyms) }
                 if version >= 3 { writer.bool(includeDocumentation) }
                 writer.taggedFields(0)
             }
@@ -143,6 +143,7 @@ extension Kafka {
                     package var name: String
                     package var value: String?
                     package var readOnly: Bool
+                    package var isDefault: Bool
                     package var configSource: Int8
                     package var isSensitive: Bool
                     package var synonyms: [Synonym]
@@ -153,6 +154,7 @@ extension Kafka {
                         name: String = "",
                         value: String? = nil,
                         readOnly: Bool = false,
+                        isDefault: Bool = false,
                         configSource: Int8 = -1,
                         isSensitive: Bool = false,
                         synonyms: [Synonym] = [],
@@ -162,6 +164,7 @@ extension Kafka {
                         self.name = name
                         self.value = value
                         self.readOnly = readOnly
+                        self.isDefault = isDefault
                         self.configSource = configSource
                         self.isSensitive = isSensitive
                         self.synonyms = synonyms
@@ -175,9 +178,10 @@ extension Kafka {
                         name = try reader.string()
                         value = try reader.nullableString()
                         readOnly = try reader.bool()
-                        configSource = try reader.integer()
+                        if version <= 0 { isDefault = try reader.bool() }
+                        if version >= 1 { configSource = try reader.integer() }
                         isSensitive = try reader.bool()
-                        synonyms = try reader.structures()
+                        if version >= 1 { synonyms = try reader.structures() }
                         if version >= 3 { configType = try reader.integer() }
                         if version >= 3 { documentation = try reader.nullableString() }
                         try reader.skipTaggedFields()
@@ -188,9 +192,10 @@ extension Kafka {
                         writer.string(name)
                         writer.nullableString(value)
                         writer.bool(readOnly)
-                        writer.integer(configSource)
+                        if version <= 0 { writer.bool(isDefault) }
+                        if version >= 1 { writer.integer(configSource) }
                         writer.bool(isSensitive)
-                        writer.structures(synonyms)
+                        if version >= 1 { writer.structures(synonyms) }
                         if version >= 3 { writer.integer(configType) }
                         if version >= 3 { writer.nullableString(documentation) }
                         writer.taggedFields(0)

@@ -7,7 +7,7 @@ extension Kafka {
     /// Describes the log directories of a broker.
     package enum DescribeLogDirs: KafkaAPI {
         package static let key: Int16 = 35
-        package static let versions: ClosedRange<Int16> = 1...4
+        package static let versions: ClosedRange<Int16> = 0...4
         package static let firstFlexibleVersion: Int16 = 2
 
         package struct Request: KafkaStruct {

@@ -7,7 +7,7 @@ extension Kafka {
     /// Looks up offsets by timestamp, and the start and end offsets of partitions.
     package enum ListOffsets: KafkaAPI {
         package static let key: Int16 = 2
-        package static let versions: ClosedRange<Int16> = 1...10
+        package static let versions: ClosedRange<Int16> = 0...10
         package static let firstFlexibleVersion: Int16 = 6
 
         package struct Request: KafkaStruct {
@@ -77,15 +77,18 @@ extension Kafka {
                     package var currentLeaderEpoch: Int32
                     /// Milliseconds since the Unix epoch, or -1 for latest, -2 for earliest, -3 for the largest timestamp.
                     package var timestamp: Int64
+                    package var maxOffsetCount: Int32
 
                     package init(
                         partition: Int32 = 0,
                         currentLeaderEpoch: Int32 = -1,
-                        timestamp: Int64 = 0
+                        timestamp: Int64 = 0,
+                        maxOffsetCount: Int32 = 1
                     ) {
                         self.partition = partition
                         self.currentLeaderEpoch = currentLeaderEpoch
                         self.timestamp = timestamp
+                        self.maxOffsetCount = maxOffsetCount
                     }
 
                     package init(from reader: inout KafkaReader) throws(KafkaWireError) {
@@ -94,6 +97,7 @@ extension Kafka {
                         partition = try reader.integer()
                         if version >= 4 { currentLeaderEpoch = try reader.integer() }
                         timestamp = try reader.integer()
+                        if version <= 0 { maxOffsetCount = try reader.integer() }
                         try reader.skipTaggedFields()
                     }
 
@@ -102,6 +106,7 @@ extension Kafka {
                         writer.integer(partition)
                         if version >= 4 { writer.integer(currentLeaderEpoch) }
                         writer.integer(timestamp)
+                        if version <= 0 { writer.integer(maxOffsetCount) }
                         writer.taggedFields(0)
                     }
                 }
@@ -163,6 +168,8 @@ extension Kafka {
                 package struct Partition: KafkaStruct {
                     package var partition: Int32
                     package var error: ErrorCode?
+                    /// In descending order.
+                    package var offsets: [Int64]
                     package var timestamp: Int64
                     package var offset: Int64
                     package var leaderEpoch: Int32
@@ -170,12 +177,14 @@ extension Kafka {
                     package init(
                         partition: Int32 = 0,
                         error: ErrorCode? = nil,
+                        offsets: [Int64] = [],
                         timestamp: Int64 = -1,
                         offset: Int64 = -1,
                         leaderEpoch: Int32 = -1
                     ) {
                         self.partition = partition
                         self.error = error
+                        self.offsets = offsets
                         self.timestamp = timestamp
                         self.offset = offset
                         self.leaderEpoch = leaderEpoch
@@ -186,8 +195,9 @@ extension Kafka {
                         self.init()
                         partition = try reader.integer()
                         error = try reader.error()
-                        timestamp = try reader.integer()
-                        offset = try reader.integer()
+                        if version <= 0 { offsets = try reader.integers() }
+                        if version >= 1 { timestamp = try reader.integer() }
+                        if version >= 1 { offset = try reader.integer() }
                         if version >= 4 { leaderEpoch = try reader.integer() }
                         try reader.skipTaggedFields()
                     }
@@ -196,8 +206,9 @@ extension Kafka {
                         let version = writer.version
                         writer.integer(partition)
                         writer.error(error)
-                        writer.integer(timestamp)
-                        writer.integer(offset)
+                        if version <= 0 { writer.integers(offsets) }
+                        if version >= 1 { writer.integer(timestamp) }
+                        if version >= 1 { writer.integer(offset) }
                         if version >= 4 { writer.integer(leaderEpoch) }
                         writer.taggedFields(0)
                     }

@@ -7,7 +7,7 @@ extension Kafka {
     /// Returns the end offset of a leader epoch, for truncation detection.
     package enum OffsetForLeaderEpoch: KafkaAPI {
         package static let key: Int16 = 23
-        package static let versions: ClosedRange<Int16> = 2...4
+        package static let versions: ClosedRange<Int16> = 0...4
         package static let firstFlexibleVersion: Int16 = 4
 
         package struct Request: KafkaStruct {
@@ -78,16 +78,18 @@ extension Kafka {
                     }
 
                     package init(from reader: inout KafkaReader) throws(KafkaWireError) {
+                        let version = reader.version
                         self.init()
                         partition = try reader.integer()
-                        currentLeaderEpoch = try reader.integer()
+                        if version >= 2 { currentLeaderEpoch = try reader.integer() }
                         leaderEpoch = try reader.integer()
                         try reader.skipTaggedFields()
                     }
 
                     package func write(to writer: inout KafkaWriter) {
+                        let version = writer.version
                         writer.integer(partition)
-                        writer.integer(currentLeaderEpoch)
+                        if version >= 2 { writer.integer(currentLeaderEpoch) }
                         writer.integer(leaderEpoch)
                         writer.taggedFields(0)
                     }
@@ -108,14 +110,16 @@ extension Kafka {
             }
 
             package init(from reader: inout KafkaReader) throws(KafkaWireError) {
+                let version = reader.version
                 self.init()
-                throttleMilliseconds = try reader.integer()
+                if version >= 2 { throttleMilliseconds = try reader.integer() }
                 topics = try reader.structures()
                 try reader.skipTaggedFields()
             }
 
             package func write(to writer: inout KafkaWriter) {
-                writer.integer(throttleMilliseconds)
+                let version = writer.version
+                if version >= 2 { writer.integer(throttleMilliseconds) }
                 writer.structures(topics)
                 writer.taggedFields(0)
             }
@@ -164,18 +168,20 @@ extension Kafka {
                     }
 
                     package init(from reader: inout KafkaReader) throws(KafkaWireError) {
+                        let version = reader.version
                         self.init()
                         error = try reader.error()
                         partition = try reader.integer()
-                        leaderEpoch = try reader.integer()
+                        if version >= 1 { leaderEpoch = try reader.integer() }
                         endOffset = try reader.integer()
                         try reader.skipTaggedFields()
                     }
 
                     package func write(to writer: inout KafkaWriter) {
+                        let version = writer.version
                         writer.error(error)
                         writer.integer(partition)
-                        writer.integer(leaderEpoch)
+                        if version >= 1 { writer.integer(leaderEpoch) }
                         writer.integer(endOffset)
                         writer.taggedFields(0)
                     }

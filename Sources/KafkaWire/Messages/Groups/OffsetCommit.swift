@@ -7,7 +7,7 @@ extension Kafka {
     /// Commits a consumer group's offsets.
     package enum OffsetCommit: KafkaAPI {
         package static let key: Int16 = 8
-        package static let versions: ClosedRange<Int16> = 2...10
+        package static let versions: ClosedRange<Int16> = 0...10
         package static let firstFlexibleVersion: Int16 = 8
 
         package struct Request: KafkaStruct {
@@ -39,10 +39,10 @@ extension Kafka {
                 let version = reader.version
                 self.init()
                 groupID = try reader.string()
-                memberEpoch = try reader.integer()
-                memberID = try reader.string()
+                if version >= 1 { memberEpoch = try reader.integer() }
+                if version >= 1 { memberID = try reader.string() }
                 if version >= 7 { groupInstanceID = try reader.nullableString() }
-                if version <= 4 { retentionTimeMilliseconds = try reader.integer() }
+                if version >= 2 && version <= 4 { retentionTimeMilliseconds = try reader.integer() }
                 topics = try reader.structures()
                 try reader.skipTaggedFields()
             }
@@ -50,10 +50,10 @@ extension Kafka {
             package func write(to writer: inout KafkaWriter) {
                 let version = writer.version
                 writer.string(groupID)
-                writer.integer(memberEpoch)
-                writer.string(memberID)
+                if version >= 1 { writer.integer(memberEpoch) }
+                if version >= 1 { writer.string(memberID) }
                 if version >= 7 { writer.nullableString(groupInstanceID) }
-                if version <= 4 { writer.integer(retentionTimeMilliseconds) }
+                if version >= 2 && version <= 4 { writer.integer(retentionTimeMilliseconds) }
                 writer.structures(topics)
                 writer.taggedFields(0)
             }
@@ -94,17 +94,20 @@ extension Kafka {
                     package var partition: Int32
                     package var offset: Int64
                     package var leaderEpoch: Int32
+                    package var commitTimestamp: Int64
                     package var metadata: String?
 
                     package init(
                         partition: Int32 = 0,
                         offset: Int64 = 0,
                         leaderEpoch: Int32 = -1,
+                        commitTimestamp: Int64 = -1,
                         metadata: String? = nil
                     ) {
                         self.partition = partition
                         self.offset = offset
                         self.leaderEpoch = leaderEpoch
+                        self.commitTimestamp = commitTimestamp
                         self.metadata = metadata
                     }
 
@@ -114,6 +117,7 @@ extension Kafka {
                         partition = try reader.integer()
                         offset = try reader.integer()
                         if version >= 6 { leaderEpoch = try reader.integer() }
+                        if version == 1 { commitTimestamp = try reader.integer() }
                         metadata = try reader.nullableString()
                         try reader.skipTaggedFields()
                     }
@@ -123,6 +127,7 @@ extension Kafka {
                         writer.integer(partition)
                         writer.integer(offset)
                         if version >= 6 { writer.integer(leaderEpoch) }
+                        if version == 1 { writer.integer(commitTimestamp) }
                         writer.nullableString(metadata)
                         writer.taggedFields(0)
                     }

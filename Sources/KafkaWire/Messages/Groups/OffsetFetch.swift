@@ -7,7 +7,7 @@ extension Kafka {
     /// Returns the committed offsets of consumer groups.
     package enum OffsetFetch: KafkaAPI {
         package static let key: Int16 = 9
-        package static let versions: ClosedRange<Int16> = 1...10
+        package static let versions: ClosedRange<Int16> = 0...10
         package static let firstFlexibleVersion: Int16 = 6
 
         package struct Request: KafkaStruct {

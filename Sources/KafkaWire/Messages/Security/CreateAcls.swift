@@ -7,7 +7,7 @@ extension Kafka {
     /// Creates ACLs.
     package enum CreateAcls: KafkaAPI {
         package static let key: Int16 = 30
-        package static let versions: ClosedRange<Int16> = 1...3
+        package static let versions: ClosedRange<Int16> = 0...3
         package static let firstFlexibleVersion: Int16 = 2
 
         package struct Request: KafkaStruct {
@@ -58,10 +58,11 @@ extension Kafka {
                 }
 
                 package init(from reader: inout KafkaReader) throws(KafkaWireError) {
+                    let version = reader.version
                     self.init()
                     resourceType = try reader.integer()
                     resourceName = try reader.string()
-                    resourcePatternType = try reader.integer()
+                    if version >= 1 { resourcePatternType = try reader.integer() }
                     principal = try reader.string()
                     host = try reader.string()
                     operation = try reader.integer()
@@ -70,9 +71,10 @@ extension Kafka {
                 }
 
                 package func write(to writer: inout KafkaWriter) {
+                    let version = writer.version
                     writer.integer(resourceType)
                     writer.string(resourceName)
-                    writer.integer(resourcePatternType)
+                    if version >= 1 { writer.integer(resourcePatternType) }
                     writer.string(principal)
                     writer.string(host)
                     writer.integer(operation)

@@ -7,7 +7,7 @@ extension Kafka {
     /// Deletes the ACLs that match filters.
     package enum DeleteAcls: KafkaAPI {
         package static let key: Int16 = 31
-        package static let versions: ClosedRange<Int16> = 1...3
+        package static let versions: ClosedRange<Int16> = 0...3
         package static let firstFlexibleVersion: Int16 = 2
 
         package struct Request: KafkaStruct {
@@ -58,10 +58,11 @@ extension Kafka {
                 }
 
                 package init(from reader: inout KafkaReader) throws(KafkaWireError) {
+                    let version = reader.version
                     self.init()
                     resourceTypeFilter = try reader.integer()
                     resourceNameFilter = try reader.nullableString()
-                    patternTypeFilter = try reader.integer()
+                    if version >= 1 { patternTypeFilter = try reader.integer() }
                     principalFilter = try reader.nullableString()
                     hostFilter = try reader.nullableString()
                     operation = try reader.integer()
@@ -70,9 +71,10 @@ extension Kafka {
                 }
 
                 package func write(to writer: inout KafkaWriter) {
+                    let version = writer.version
                     writer.integer(resourceTypeFilter)
                     writer.nullableString(resourceNameFilter)
-                    writer.integer(patternTypeFilter)
+                    if version >= 1 { writer.integer(patternTypeFilter) }
                     writer.nullableString(principalFilter)
                     writer.nullableString(hostFilter)
                     writer.integer(operation)
@@ -171,12 +173,13 @@ extension Kafka {
                     }
 
                     package init(from reader: inout KafkaReader) throws(KafkaWireError) {
+                        let version = reader.version
                         self.init()
                         error = try reader.error()
                         errorMessage = try reader.nullableString()
                         resourceType = try reader.integer()
                         resourceName = try reader.string()
-                        patternType = try reader.integer()
+                        if version >= 1 { patternType = try reader.integer() }
                         principal = try reader.string()
                         host = try reader.string()
                         operation = try reader.integer()
@@ -185,11 +188,12 @@ extension Kafka {
                     }
 
                     package func write(to writer: inout KafkaWriter) {
+                        let version = writer.version
                         writer.error(error)
                         writer.errorMessage(errorMessage)
                         writer.integer(resourceType)
                         writer.string(resourceName)
-                        writer.integer(patternType)
+                        if version >= 1 { writer.integer(patternType) }
                         writer.string(principal)
                         writer.string(host)
                         writer.integer(operation)

@@ -7,7 +7,7 @@ extension Kafka {
     /// Lists ACLs.
     package enum DescribeAcls: KafkaAPI {
         package static let key: Int16 = 29
-        package static let versions: ClosedRange<Int16> = 1...3
+        package static let versions: ClosedRange<Int16> = 0...3
         package static let firstFlexibleVersion: Int16 = 2
 
         package struct Request: KafkaStruct {
@@ -38,10 +38,11 @@ extension Kafka {
             }
 
             package init(from reader: inout KafkaReader) throws(KafkaWireError) {
+                let version = reader.version
                 self.init()
                 resourceTypeFilter = try reader.integer()
                 resourceNameFilter = try reader.nullableString()
-                patternTypeFilter = try reader.integer()
+                if version >= 1 { patternTypeFilter = try reader.integer() }
                 principalFilter = try reader.nullableString()
                 hostFilter = try reader.nullableString()
                 operation = try reader.integer()
@@ -50,9 +51,10 @@ extension Kafka {
             }
 
             package func write(to writer: inout KafkaWriter) {
+                let version = writer.version
                 writer.integer(resourceTypeFilter)
                 writer.nullableString(resourceNameFilter)
-                writer.integer(patternTypeFilter)
+                if version >= 1 { writer.integer(patternTypeFilter) }
                 writer.nullableString(principalFilter)
                 writer.nullableString(hostFilter)
                 writer.integer(operation)
@@ -115,18 +117,20 @@ extension Kafka {
                 }
 
                 package init(from reader: inout KafkaReader) throws(KafkaWireError) {
+                    let version = reader.version
                     self.init()
                     resourceType = try reader.integer()
                     resourceName = try reader.string()
-                    patternType = try reader.integer()
+                    if version >= 1 { patternType = try reader.integer() }
                     rules = try reader.structures()
                     try reader.skipTaggedFields()
                 }
 
                 package func write(to writer: inout KafkaWriter) {
+                    let version = writer.version
                     writer.integer(resourceType)
                     writer.string(resourceName)
-                    writer.integer(patternType)
+                    if version >= 1 { writer.integer(patternType) }
                     writer.structures(rules)
                     writer.taggedFields(0)
                 }
