@@ -19,12 +19,9 @@ import kafka
 from confluent_kafka import admin
 
 import contract
-<<<<<<< HEAD
 import keystores
+from compatibility import old_versions_and_rejections_match_kafka
 from kafka_admin import controllers_serve_kafka_admin_clients, kafka_admin_clients_manage_quotas
-=======
-from compatibility import old_versions_and_rejections_match_kafka  # noqa: F401 (run by name)
->>>>>>> 6f785d30 (kafka: old API versions are served, and rejected requests are logged and counted)
 from secured import BROKERS, CONTROLLER, SecuredCluster, basic, certify, eventually
 
 RECORD = {"topic": "t", "records": [{"value": {"text": "x"}}]}
