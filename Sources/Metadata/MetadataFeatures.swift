@@ -4,8 +4,8 @@ package import Access
 package enum MetadataFeatures {
     /// The feature that versions the metadata records themselves, as it is stored and as release 0.9.0 names it.
     package static let metadataVersion = "metadata.version"
-    /// The name of `metadataVersion` for users. Kafka's tools would read a level of `metadata.version` as a Kafka release.
     /// The name of `metadataVersion` for users, since Kafka's tools read `metadata.version` as a Kafka release.
+    package static let publicName = "millrace.metadata.version"
 
     /// The metadata levels at which this release can run.
     ///
