@@ -143,8 +143,12 @@ final class ClientCore: @unchecked Sendable {
         var credentials = configuration.security.credentials
         credentials.clientID = configuration.clientID
         credentials.onThrottle = configuration.onThrottle
+        var limits = RPCLimits()
+        // A fetch returns at least one batch, however large the topic allows batches to be.
+        limits.maxMessageBytes = Int(Int32.max)
         let connection = RPCClient(
-            host: address.host, port: address.port, eventLoop: eventLoop, credentials: credentials,
+            host: address.host, port: address.port, eventLoop: eventLoop, limits: limits,
+            credentials: credentials,
             logger: configuration.logger)
         // After `close`, return a closed connection so that requests fail.
         if isClosed { connection.close() } else { connections[key] = connection }

@@ -1,14 +1,16 @@
 package import Essentials
 
-/// The definition of a dynamic topic, broker or cluster config.
+/// The definition of a dynamic topic, broker, cluster or group config.
 package struct ConfigDefinition: Sendable {
     package enum Scope: Equatable, Sendable {
-        /// Set per topic, or cluster-wide as the default for all topics.
+        /// Set per topic, or as the default for all topics of the cluster or of a broker.
         case topics
         /// Set per broker, or cluster-wide as the default for all brokers.
         case brokers
         /// Set only cluster-wide.
         case cluster
+        /// Set per group (KIP-848).
+        case groups
     }
 
     package let name: String
@@ -20,12 +22,18 @@ package struct ConfigDefinition: Sendable {
     package let nodeKey: String?
     /// Whether that default also applies to existing topics, not only to new ones.
     package let usesNodeValue: Bool
-    let isParsable: @Sendable (String) -> Bool
+    /// Kafka's name for it as a broker config, such as `log.retention.ms`; `nil` if it has none.
+    package let brokerName: String?
+    /// Returns the standard spelling of the value that takes effect, or `nil` if the text is malformed.
+    package let canonical: @Sendable (String) -> String?
 
     /// Returns a user-facing message if `value` is invalid, or `nil` if it is valid.
     package func validationError(for value: String) -> String? {
-        guard value.utf8.count <= 1000 else { return "\(name) takes at most 1000 characters" }
-        if values.allows(value), isParsable(value) { return nil }
+        guard value.utf8.count <= values.maxBytes else {
+            return "\(name) takes at most \(values.maxBytes) characters"
+        }
+        let value = value.trimmingWhitespace
+        if values.allows(value), canonical(value) != nil { return nil }
         return "\(name) takes \(values.dynamicConfigDescription), not '\(value)'"
     }
 
@@ -36,6 +44,35 @@ package struct ConfigDefinition: Sendable {
     private static let byName = Dictionary(uniqueKeysWithValues: all.map { ($0.name, $0) })
 
     package static func named(_ name: String) -> ConfigDefinition? { byName[name] }
+
+    private static let byBrokerName = Dictionary(
+        uniqueKeysWithValues: all.compactMap { config in config.brokerName.map { ($0, config) } })
+
+    /// Returns the config that has this name in Millrace, or among Kafka's broker configs.
+    package static func named(forBroker name: String) -> ConfigDefinition? {
+        byName[name] ?? byBrokerName[name]
+    }
+
+    /// Whether the config is only stored and described, which its documentation says first.
+    package var hasNoEffect: Bool { documentation.hasPrefix("Has no effect") }
+
+    /// Whether a broker can have its own value.
+    ///
+    /// The controller decides elections by three topic configs, so all replicas must agree on those.
+    package var isPerBroker: Bool {
+        let all = Settings.all
+        return switch scope {
+        case .brokers: true
+        case .topics:
+            brokerName != nil
+                && ![
+                    all.minInSyncReplicas.name, all.allowsUncleanElection.name,
+                    all.flushPolicy.name,
+                ]
+                .contains(name)
+        case .cluster, .groups: false
+        }
+    }
 
     /// Validates user-supplied topic configs.
     ///

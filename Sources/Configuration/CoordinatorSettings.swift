@@ -12,6 +12,18 @@ package class CoordinatorSettings: StorageSettings, @unchecked Sendable {
         broker: "group.consumer.heartbeat.interval.ms", .milliseconds(1...Int64(Int32.max)),
         default: .seconds(5),
         documentation: "The heartbeat interval given to group members.")
+    package let consumerSessionTimeout = Setting(
+        group: "consumer.session.timeout.ms", .milliseconds(1...Int64(Int32.max)),
+        default: .seconds(45),
+        documentation:
+            "Overrides group.consumer.session.timeout.ms for Kafka clients with "
+            + "group.protocol=consumer.")
+    package let consumerHeartbeatInterval = Setting(
+        group: "consumer.heartbeat.interval.ms", .milliseconds(1...Int64(Int32.max)),
+        default: .seconds(5),
+        documentation:
+            "Overrides group.consumer.heartbeat.interval.ms for Kafka clients with "
+            + "group.protocol=consumer.")
     package let groupMinSessionTimeout = Setting(
         broker: "group.min.session.timeout.ms", .milliseconds(1...Int64(Int32.max)),
         default: .seconds(1),

@@ -116,7 +116,7 @@ extension Character {
 
 extension StringProtocol {
     /// The text without leading and trailing spaces and tabs.
-    var trimmingWhitespace: String {
+    package var trimmingWhitespace: String {
         let start = drop { $0 == " " || $0 == "\t" }
         let trailing = start.reversed().prefix { $0 == " " || $0 == "\t" }.count
         return String(start.dropLast(trailing))

@@ -49,6 +49,13 @@ package class ReplicationSettings: NodeSettings, @unchecked Sendable {
         documentation:
             "The maximum rate, in bytes per second, at which a leader sends to replicas that are "
             + "being added. If unset, the throttle adapts to client latency.")
+    /// `nil` for no limit.
+    package let logDirectoryMoveRate = Setting(
+        dynamicBroker: "replica.alter.log.dirs.io.max.bytes.per.second",
+        .optional(.bytes(1...Int64.max), none: String(Int64.max)), default: Int?.none,
+        documentation:
+            "The maximum rate, in bytes per second, of the moves between log directories that "
+            + "Kafka's tools start from now on.")
     package let controlledShutdown = Setting(
         "controlled.shutdown.enable", .boolean, default: true,
         documentation: "Whether a broker transfers partition leadership before it shuts down.")

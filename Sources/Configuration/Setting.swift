@@ -12,7 +12,7 @@ package final class Setting<Value: Sendable>: Sendable {
     private init(
         _ node: NodeKey?, _ config: (name: String, scope: ConfigDefinition.Scope)?,
         _ type: SettingType<Value>, _ defaultValue: Value, _ defaultText: String?,
-        _ documentation: String
+        _ documentation: String, brokerName: String? = nil
     ) {
         let defaultText = defaultText ?? type.write(defaultValue) ?? ""
         self.defaultValue = defaultValue
@@ -23,7 +23,8 @@ package final class Setting<Value: Sendable>: Sendable {
                 name: name, scope: scope, values: type.form, defaultValue: defaultText,
                 documentation: documentation, nodeKey: node?.name,
                 usesNodeValue: node?.appliesToExistingTopics ?? false,
-                isParsable: { type.read($0) != nil })
+                brokerName: brokerName ?? node?.name,
+                canonical: { text in type.read(text).map { type.write($0) ?? "" } })
         }
     }
 
@@ -39,12 +40,33 @@ package final class Setting<Value: Sendable>: Sendable {
 
     /// Declares a topic config, which can also be set cluster-wide.
     ///
-    /// - Parameter node: The static key that provides the default.
+    /// - Parameters:
+    ///   - node: The static key that provides the default.
+    ///   - brokerName: Kafka's name for the dynamic default, if it is not that of `node`.
     convenience init(
-        topic name: String, node: NodeKey? = nil, _ type: SettingType<Value>,
+        topic name: String, node: NodeKey? = nil, brokerName: String? = nil,
+        _ type: SettingType<Value>,
         default defaultValue: Value, _ defaultText: String? = nil, documentation: String
     ) {
-        self.init(node, (name, .topics), type, defaultValue, defaultText, documentation)
+        self.init(
+            node, (name, .topics), type, defaultValue, defaultText, documentation,
+            brokerName: brokerName)
+    }
+
+    /// Declares a group config.
+    convenience init(
+        group name: String, _ type: SettingType<Value>, default defaultValue: Value,
+        documentation: String
+    ) {
+        self.init(nil, (name, .groups), type, defaultValue, nil, documentation)
+    }
+
+    /// Declares a dynamic broker config that has no static key.
+    convenience init(
+        dynamicBroker name: String, _ type: SettingType<Value>, default defaultValue: Value,
+        documentation: String
+    ) {
+        self.init(nil, (name, .brokers), type, defaultValue, nil, documentation, brokerName: name)
     }
 
     /// Declares a dynamic broker config, which can also be set cluster-wide or statically under the same name.

@@ -19,6 +19,17 @@ extension SettingType where Value: FixedWidthInteger {
     static func bytes(_ range: ClosedRange<Int64>) -> Self { .integer(range, unit: "bytes") }
 }
 
+extension SettingType where Value: Comparable {
+    /// Accepts the same values, but reads those outside of `range` as its nearest bound.
+    func clamped(to range: ClosedRange<Value>) -> Self {
+        Self(
+            form: form,
+            read: { text in self.read(text).map { min(max($0, range.lowerBound), range.upperBound) }
+            },
+            write: write)
+    }
+}
+
 extension SettingType<Duration> {
     static func milliseconds(_ range: ClosedRange<Int64>) -> Self {
         Self(
@@ -33,7 +44,9 @@ extension SettingType<Double> {
 }
 
 extension SettingType<Bool> {
-    static var boolean: Self { Self(form: .boolean, read: { Bool($0) }, write: { String($0) }) }
+    static var boolean: Self {
+        Self(form: .boolean, read: { Bool($0.lowercased()) }, write: { String($0) })
+    }
 }
 
 extension SettingType<String> {
@@ -51,13 +64,13 @@ extension SettingType where Value: RawRepresentable<String> & CaseIterable {
 }
 
 extension SettingType {
-    /// A comma-separated list of one or more enum cases.
+    /// A comma-separated list of enum cases.
     static func list<Item: RawRepresentable<String> & CaseIterable & Sendable>() -> Self
     where Value == [Item] {
         Self(
             form: .listOf(Item.allCases.map(\.rawValue)),
             read: { text in
-                let texts = ValueFormat.items(of: text)
+                let texts = ValueFormat.elements(of: text)
                 let items = texts.compactMap { Item(rawValue: $0) }
                 return items.count == texts.count ? items : nil
             },

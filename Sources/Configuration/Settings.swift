@@ -5,7 +5,7 @@
 /// a different key in a node's configuration, both names are Kafka's.
 ///
 /// `@unchecked Sendable`: every class in the chain has only constants of `Sendable` types.
-package final class Settings: CoordinatorSettings, @unchecked Sendable {
+package final class Settings: CompatibilitySettings, @unchecked Sendable {
     package static let all = Settings()
 
     /// The maximum number of partitions that one request may create or name.
@@ -32,17 +32,18 @@ package final class Settings: CoordinatorSettings, @unchecked Sendable {
         "socket.request.max.bytes", .bytes(65_536...1 << 30), default: 64 << 20,
         documentation: "The maximum size of a request.")
     package let maxConnections = Setting(
-        "max.connections", .integer(16...1 << 20), default: 10_000,
+        broker: "max.connections", .integer(16...Int64(Int32.max)), default: 10_000,
         documentation:
             "The maximum number of open connections. At the limit, idle connections are closed, "
             + "and new ones are rejected until the count drops.")
     package let maxConnectionsPerHost = Setting(
-        "max.connections.per.ip", .optional(.integer(1...1 << 20)), default: Int?.none, "no limit",
+        broker: "max.connections.per.ip",
+        .optional(.integer(1...Int64(Int32.max)), none: String(Int32.max)), default: Int?.none,
         documentation:
             "The maximum number of connections from one IP address, per listener. Connections "
             + "from other nodes do not count.")
     package let maxConnectionsByHost = Setting(
-        "max.connections.per.ip.overrides", .hostCounts, default: [String: Int](),
+        broker: "max.connections.per.ip.overrides", .hostCounts, default: [String: Int](),
         documentation:
             "Overrides of max.connections.per.ip for individual IP addresses or host names.")
     package let connectionsMaxIdle = Setting(
@@ -108,7 +109,7 @@ extension SettingType<[String: Int]> {
             "comma-separated host:count pairs",
             read: { text in
                 var counts: [String: Int] = [:]
-                for item in ValueFormat.items(of: text) {
+                for item in ValueFormat.elements(of: text) {
                     guard let colon = item.lastIndex(of: ":"), colon > item.startIndex,
                         let count = Int(item[colon...].dropFirst()), count >= 0
                     else { return nil }

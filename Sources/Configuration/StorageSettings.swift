@@ -7,9 +7,10 @@ package class StorageSettings: ReplicationSettings, @unchecked Sendable {
     package let maxMessageBytes = Setting(
         topic: "max.message.bytes", node: NodeKey("message.max.bytes", 1024...1 << 30),
         .bytes(0...Int64(Int32.max)), default: 1_048_588,
-        documentation: "The maximum size of a record batch.")
+        documentation:
+            "The maximum size of a record batch. It must fit in socket.request.max.bytes.")
     package let compressionType = Setting(
-        topic: "compression.type",
+        topic: "compression.type", node: "compression.type",
         .oneOf(["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"]),
         default: "producer",
         documentation:
@@ -20,7 +21,7 @@ package class StorageSettings: ReplicationSettings, @unchecked Sendable {
         default: [CleanupPolicy.delete],
         documentation:
             "The cleanup policy: delete removes old segments by age and size, and compact retains "
-            + "the latest record of each key.")
+            + "the latest record of each key. An empty list retains all records.")
     /// `nil` for no limit.
     ///
     /// If unset, `load` derives it from `log.retention.minutes`, or else `log.retention.hours`.
@@ -44,15 +45,18 @@ package class StorageSettings: ReplicationSettings, @unchecked Sendable {
             + "is set. -1 means no time limit.")
     /// `nil` for no limit.
     package let retentionBytes = Setting(
-        topic: "retention.bytes", node: "log.retention.bytes",
-        .optional(.bytes(-1...Int64.max), none: "-1"), default: Int64?.none,
+        topic: "retention.bytes", node: NodeKey("log.retention.bytes", -1...Int64.max),
+        .optional(
+            SettingType<Int64>.bytes(Int64.min...Int64.max).clamped(to: -1...Int64.max), none: "-1"),
+        default: Int64?.none,
         documentation:
             "The size to which a partition is reduced by deleting old segments. At least this "
-            + "much is retained. -1 means no size limit.")
+            + "much is retained. A negative value means no size limit.")
     package let segmentBytes = Setting(
         topic: "segment.bytes", node: NodeKey("log.segment.bytes", 65_536...Int64(Int32.max)),
-        .bytes(1024...Int64(Int32.max)), default: 1 << 30,
-        documentation: "The maximum size of a log segment.")
+        .bytes(14...Int64(Int32.max)), default: 1 << 30,
+        documentation:
+            "The maximum size of a log segment. A larger batch gets a segment of its own.")
     /// If unset, `load` derives it from `log.roll.hours`.
     package let segmentAge = Setting(
         topic: "segment.ms",
@@ -65,12 +69,12 @@ package class StorageSettings: ReplicationSettings, @unchecked Sendable {
         documentation: "The age at which the active segment is rolled if log.roll.ms is not set.")
     package let segmentIndexBytes = Setting(
         topic: "segment.index.bytes", node: "log.index.size.max.bytes",
-        .bytes(1024...Int64(Int32.max)), default: 10 << 20,
+        .bytes(4...Int64(Int32.max)), default: 10 << 20,
         documentation: "The index size at which the active segment is rolled.")
     package let indexIntervalBytes = Setting(
         topic: "index.interval.bytes",
         node: "log.index.interval.bytes",
-        .bytes(1...1 << 30), default: 4_096,
+        SettingType<Int>.bytes(0...Int64(Int32.max)).clamped(to: 1...1 << 30), default: 4_096,
         documentation:
             "The number of record bytes between index entries. Existing segments are not "
             + "affected.")
@@ -97,12 +101,13 @@ package class StorageSettings: ReplicationSettings, @unchecked Sendable {
     package let fileDeleteDelay = Setting(
         topic: "file.delete.delay.ms",
         node: "log.segment.delete.delay.ms",
-        .milliseconds(0...86_400_000), default: .seconds(60),
+        SettingType<Duration>.milliseconds(0...Int64.max).clamped(
+            to: Duration.zero...Duration.seconds(86_400)), default: .seconds(60),
         documentation:
             "How long the renamed files of a deleted segment stay on disk before they are "
-            + "removed.")
+            + "removed. They stay for one day at most.")
     package let producerIDExpiration = Setting(
-        "producer.id.expiration.ms", .milliseconds(1_000...Int64(Int32.max)),
+        broker: "producer.id.expiration.ms", .milliseconds(1_000...Int64(Int32.max)),
         default: .seconds(86_400),
         documentation:
             "How long a partition keeps the state of an idle idempotent producer. Duplicate "
@@ -122,30 +127,35 @@ package class StorageSettings: ReplicationSettings, @unchecked Sendable {
             + "interval (according to flush.ms and flush.messages) or os (left to the operating "
             + "system).")
     package let flushInterval = Setting(
-        topic: "flush.ms", node: "flush.ms", .milliseconds(1...Int64.max), default: .seconds(1),
+        topic: "flush.ms", node: "flush.ms", brokerName: "log.flush.interval.ms",
+        .milliseconds(0...Int64.max), default: .seconds(1),
         documentation: "The maximum time that records stay unflushed with flush.policy=interval.")
     package let flushMessages = Setting(
-        topic: "flush.messages", .integer(1...Int64.max), default: Int64.max,
+        topic: "flush.messages", node: "log.flush.interval.messages", .integer(1...Int64.max),
+        default: Int64.max,
         documentation: "The maximum number of unflushed records with flush.policy=interval.")
 
     // MARK: Compaction
 
     package let minCleanableDirtyRatio = Setting(
-        topic: "min.cleanable.dirty.ratio", .ratio, default: 0.5,
+        topic: "min.cleanable.dirty.ratio", node: "log.cleaner.min.cleanable.ratio", .ratio,
+        default: 0.5,
         documentation:
             "The minimum ratio of uncompacted bytes to log size at which a log is compacted.")
     package let minCompactionLag = Setting(
-        topic: "min.compaction.lag.ms", .milliseconds(0...Int64.max), default: .zero,
+        topic: "min.compaction.lag.ms", node: "log.cleaner.min.compaction.lag.ms",
+        .milliseconds(0...Int64.max), default: .zero,
         documentation: "The minimum time that a record stays uncompacted.")
     /// `nil` for no limit.
     package let maxCompactionLag = Setting(
-        topic: "max.compaction.lag.ms",
+        topic: "max.compaction.lag.ms", node: "log.cleaner.max.compaction.lag.ms",
         .optional(.milliseconds(1...Int64.max), none: String(Int64.max)), default: nil,
         documentation:
             "The time after which a record is eligible for compaction regardless of the dirty "
             + "ratio.")
     package let deleteRetention = Setting(
-        topic: "delete.retention.ms", .milliseconds(0...Int64.max), default: .seconds(86_400),
+        topic: "delete.retention.ms", node: "log.cleaner.delete.retention.ms",
+        .milliseconds(0...Int64.max), default: .seconds(86_400),
         documentation:
             "How long compaction retains tombstones. A consumer or replica that lags for longer "
             + "misses the deletion.")
@@ -155,19 +165,20 @@ package class StorageSettings: ReplicationSettings, @unchecked Sendable {
             "Whether a broker runs the log cleaner, which compacts topics with "
             + "cleanup.policy=compact.")
     package let cleanerThreads = Setting(
-        "log.cleaner.threads", .integer(1...64), default: 1,
+        broker: "log.cleaner.threads", .integer(1...64), default: 1,
         documentation: "The number of logs that a broker compacts concurrently.")
     package let cleanerBackoff = Setting(
-        "log.cleaner.backoff.ms", .milliseconds(1...86_400_000), default: .seconds(15),
+        broker: "log.cleaner.backoff.ms", .milliseconds(1...86_400_000), default: .seconds(15),
         documentation: "How often the log cleaner checks for logs to compact.")
     package let cleanerDedupeBufferSize = Setting(
-        "log.cleaner.dedupe.buffer.size", .bytes(4_096...1 << 36), default: 128 << 20,
+        broker: "log.cleaner.dedupe.buffer.size", .bytes(4_096...1 << 36), default: 128 << 20,
         documentation:
             "The total memory for the log cleaner's offset maps, at 24 bytes per key. A log with "
             + "more keys is compacted in several passes.")
     package let cleanerMaxBytesPerSecond = Setting(
-        "log.cleaner.io.max.bytes.per.second", .optional(.bytes(1_024...Int64.max)),
-        default: Int64?.none, "no limit",
+        broker: "log.cleaner.io.max.bytes.per.second",
+        .optional(.byteRate, none: String(Int64.max)),
+        default: Int64?.none,
         documentation:
             "The maximum rate of the log cleaner's reads and writes, in bytes per second.")
     package let scrubMaxBytesPerSecond = Setting(
@@ -175,4 +186,16 @@ package class StorageSettings: ReplicationSettings, @unchecked Sendable {
         documentation:
             "The rate at which a broker continuously verifies older segments, to detect "
             + "corruption while other replicas still have the records. 0 disables scrubbing.")
+}
+
+extension SettingType<Int64> {
+    /// A rate that Kafka declares as a floating-point number, so that tools write it like `1.0E7`.
+    fileprivate static var byteRate: Self {
+        .text(
+            "a number of bytes, at least 1024",
+            read: { text in
+                guard let rate = Double(text), rate >= 1_024 else { return nil }
+                return Int64(exactly: rate.rounded()) ?? Int64.max
+            }, write: { String($0) })
+    }
 }

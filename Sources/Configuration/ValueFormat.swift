@@ -5,8 +5,10 @@ package enum ValueFormat: Equatable, Sendable {
     case ratio
     case boolean
     case oneOf([String])
-    /// A comma-separated list of one or more of the given values.
+    /// A comma-separated list of the given values, which may be empty.
     case listOf([String])
+    /// Any comma-separated list that the setting's parser accepts, with a description.
+    case list(String)
     /// Any text that the setting's parser accepts, with a description.
     case text(String)
 
@@ -22,7 +24,7 @@ package enum ValueFormat: Equatable, Sendable {
         case .boolean: "true, false"
         case .oneOf(let allowed): allowed.joined(separator: ", ")
         case .listOf(let allowed): "a list of \(allowed.joined(separator: ", "))"
-        case .text(let description): description
+        case .list(let description), .text(let description): description
         }
     }
 
@@ -38,9 +40,20 @@ package enum ValueFormat: Equatable, Sendable {
         case .boolean: "true or false"
         case .oneOf(let allowed): "one of \(allowed.joined(separator: ", "))"
         case .listOf(let allowed): "\(allowed.joined(separator: ", ")) or both"
-        case .text(let description): description
+        case .list(let description), .text(let description): description
         }
     }
+
+    /// Whether items can be appended and subtracted.
+    package var isList: Bool {
+        switch self {
+        case .listOf, .list: true
+        case .integer, .ratio, .boolean, .oneOf, .text: false
+        }
+    }
+
+    /// The maximum length of a dynamic value; for an open list, that of a string in Kafka's protocol.
+    var maxBytes: Int { if case .list = self { Int(Int16.max) } else { 1000 } }
 
     private static func number(_ unit: String) -> String {
         unit.isEmpty ? "an integer" : "a number of \(unit)"
@@ -50,19 +63,24 @@ package enum ValueFormat: Equatable, Sendable {
         switch self {
         case .integer(let range, _): return Int64(text).map(range.contains) ?? false
         case .ratio: return Double(text).map((0...1).contains) ?? false
-        case .boolean: return text == "true" || text == "false"
+        case .boolean: return Bool(text.lowercased()) != nil
         case .oneOf(let allowed): return allowed.contains(text)
-        case .listOf(let allowed): return Self.items(of: text).allSatisfy(allowed.contains)
-        case .text: return true
+        case .listOf(let allowed): return Self.elements(of: text).allSatisfy(allowed.contains)
+        case .list, .text: return true
         }
     }
 
-    /// Lowercases flags and enum values, which are case-insensitive in the static configuration.
+    /// Lowercases enum values, which are case-insensitive in the static configuration.
     func normalized(_ text: String) -> String {
         switch self {
-        case .boolean, .oneOf: allows(text) ? text : text.lowercased()
-        case .integer, .ratio, .listOf, .text: text
+        case .oneOf: allows(text) ? text : text.lowercased()
+        case .integer, .ratio, .boolean, .listOf, .list, .text: text
         }
+    }
+
+    /// Returns the trimmed items of a comma-separated list; none if it is blank.
+    package static func elements(of list: String) -> [String] {
+        list.trimmingWhitespace.isEmpty ? [] : items(of: list)
     }
 
     /// Splits a comma-separated list into at least one trimmed, possibly empty item.

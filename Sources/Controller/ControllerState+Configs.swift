@@ -25,35 +25,34 @@ package struct ConfigAlteration: Equatable, Sendable {
 }
 
 extension ControllerState {
-    /// Changes configs of a topic, a broker or the cluster atomically.
+    /// Changes configs of a topic, a broker, a group or the cluster atomically.
     ///
     /// The result includes the partition changes that follow from them.
+    /// - Parameter isForced: whether the default `min.insync.replicas` may exceed the default replication factor.
     package func alterConfigs(
-        of resource: ConfigResource, _ alterations: [ConfigAlteration]
+        of resource: ConfigResource, _ alterations: [ConfigAlteration], isForced: Bool = false
     ) throws(Failure) -> ControllerResult<Void> {
         try image.checkExists(resource)
-        if case .topic(let topic) = resource,
-            alterations.contains(where: { $0.name == Settings.all.cleanupPolicy.name })
-        {
-            try InternalTopics.protect(topic, from: "have a cleanup.policy other than compact")
-        }
         var names: Set<String> = []
         var changes: [ConfigChange] = []
         for alteration in alterations {
-            guard names.insert(alteration.name).inserted else {
+            let definition = try ConfigDefinition.checked(alteration.name, for: resource)
+            guard names.insert(definition.name).inserted else {
                 throw Failure(
                     .invalidRequest, "config '\(alteration.name)' is listed twice; list it once")
             }
-            let definition = try ConfigDefinition.checked(alteration.name, for: resource)
             let value = try newValue(of: definition, for: resource, alteration.operation)
-            if value != image.configs[resource]?[alteration.name] {
+            if value != image.configs[resource]?[definition.name] {
                 changes.append(
-                    ConfigChange(resource: resource, name: alteration.name, value: value))
+                    ConfigChange(resource: resource, name: definition.name, value: value))
             }
         }
         var builder = MetadataChangeBuilder(image: image, options: options)
         builder.change(configs: changes)
-        try check(builder.image, resource)
+        for change in changes { try check(change, in: builder.image) }
+        if resource == .clusterDefault, !isForced {
+            try checkReplicationDefaults(changes, in: builder.image)
+        }
         return builder.result(())
     }
 
@@ -99,7 +98,7 @@ extension ControllerState {
         case .set(let text):
             value = text
         case .append(let items), .subtract(let items):
-            guard case .listOf = definition.values else {
+            guard definition.values.isList else {
                 throw Failure(
                     .invalidConfig, "\(definition.name) is not a list; set it or delete it")
             }
@@ -107,43 +106,129 @@ extension ControllerState {
             if let problem = definition.validationError(for: items) {
                 throw Failure(.invalidConfig, problem)
             }
-            let named = ValueFormat.items(of: items)
+            let named = ValueFormat.elements(of: items)
             let known = image.configEntry(definition, of: resource, options: options).value
-            var list = ValueFormat.items(of: known)
+            var list = ValueFormat.elements(of: known)
             if case .append = operation {
-                list += named.filter { !list.contains($0) }
+                var present = Set(list)
+                list += named.filter { present.insert($0).inserted }
             } else {
-                list.removeAll(where: named.contains)
-            }
-            guard !list.isEmpty else {
-                throw Failure(
-                    .invalidConfig,
-                    "\(definition.name) would be empty; it takes "
-                        + definition.values.dynamicConfigDescription)
+                list.removeAll(where: Set(named).contains)
             }
             value = list.joined(separator: ",")
         }
         if let problem = definition.validationError(for: value) {
             throw Failure(.invalidConfig, problem)
         }
-        return value
+        return storedForm(of: value, named: definition.name)
     }
 
-    /// Rejects configs that contradict each other.
-    private func check(
-        _ image: MetadataImage, _ resource: ConfigResource
-    ) throws(Failure) {
-        guard resource == .clusterDefault else { return }
-        let settings = image.settings(of: .clusterDefault, node: options.node)
-        if let minimum = settings.minInSyncReplicas, let factor = settings.defaultReplicationFactor,
-            minimum > factor
-        {
+    /// Returns the text to store for a valid value: as it was given, once all nodes can read every spelling.
+    ///
+    /// Release 0.9.0 ignores `True`, and takes a `retention.bytes` of -2 for a size limit.
+    func storedForm(of value: String, named name: String) -> String {
+        let value = value.trimmingWhitespace
+        guard image.featureLevel < MetadataFeatures.kafkaConfigs else { return value }
+        return ConfigDefinition.named(name)?.canonical(value) ?? value
+    }
+
+    /// Rejects a well-formed change that contradicts other configs, or that the cluster cannot honor.
+    ///
+    /// - Parameter next: the image with all changes of the request.
+    func check(_ change: ConfigChange, in next: MetadataImage) throws(Failure) {
+        let all = Settings.all
+        if let value = change.value {
+            try options.node.checkMessageSize(ofConfig: change.name, value: value)
+            try checkLevel(for: change)
+        }
+        switch (change.resource, change.name) {
+        case (.topic(let topic), all.cleanupPolicy.name):
+            // A new internal topic with another policy is repaired (C17).
+            guard image.topicIDs[topic] != nil,
+                change.value.flatMap(all.cleanupPolicy.read) != [.compact]
+            else { return }
+            try InternalTopics.protect(topic, from: "have a cleanup.policy other than compact")
+        case (_, all.minCompactionLag.name), (_, all.maxCompactionLag.name):
+            let settings = next.settings(of: change.resource, node: options.node)
+            guard let longest = settings.maxCompactionLag, settings.minCompactionLag > longest
+            else { return }
             throw Failure(
                 .invalidConfig,
-                "min.insync.replicas \(minimum) is more than default.replication.factor \(factor): "
-                    + "no acks=all write to a new topic could succeed; lower the first or raise "
-                    + "the second")
+                "min.compaction.lag.ms is more than max.compaction.lag.ms; lower the first or raise the second"
+            )
+        case (.group(let group), _) where change.value != nil:
+            try checkConfigs(ofGroup: group, in: next)
+        default: break
         }
+    }
+
+    /// Rejects what release 0.9.0 would ignore, so that it would delete records by another policy, or could not replay.
+    private func checkLevel(for change: ConfigChange) throws(Failure) {
+        guard image.featureLevel < MetadataFeatures.kafkaConfigs else { return }
+        let subject: String
+        switch change.resource {
+        case .group: subject = "for a group"
+        case .broker where ConfigDefinition.named(change.name)?.scope == .topics:
+            subject = "for one broker"
+        case _ where change.name == Settings.all.cleanupPolicy.name && change.value == "":
+            subject = "to an empty list"
+        default: return
+        }
+        throw Failure(
+            .invalidConfig,
+            "setting \(change.name) \(subject) needs metadata level \(MetadataFeatures.kafkaConfigs); "
+                + "see `millrace cluster features`")
+    }
+
+    private func checkConfigs(ofGroup group: String, in next: MetadataImage) throws(Failure) {
+        // X5: a group need not exist, so nothing else limits these configs.
+        let (maxGroups, maxNameBytes) = (10_000, 1_000)
+        guard
+            image.configs[.group(group)] != nil
+                || (group.utf8.count <= maxNameBytes && image.configuredGroups.count < maxGroups)
+        else {
+            throw Failure(
+                .policyViolation,
+                "at most \(maxGroups) groups with ids of up to \(maxNameBytes) bytes can have configs; "
+                    + "delete the configs of unused groups, or use a shorter id")
+        }
+        let defaults = next.settings(of: .clusterDefault, node: options.node)
+        let session = next.value(of: Settings.all.consumerSessionTimeout, for: .group(group))
+        let interval = next.value(of: Settings.all.consumerHeartbeatInterval, for: .group(group))
+        let (shortest, longest) = (defaults.groupMinSessionTimeout, defaults.groupMaxSessionTimeout)
+        if let session, session < shortest || session > longest {
+            throw Failure(
+                .invalidConfig,
+                "consumer.session.timeout.ms takes \(shortest.milliseconds) to \(longest.milliseconds), "
+                    + "as group.min.session.timeout.ms and group.max.session.timeout.ms specify")
+        }
+        guard
+            (interval ?? defaults.groupHeartbeatInterval)
+                < (session ?? defaults.groupSessionTimeout)
+        else {
+            throw Failure(
+                .invalidConfig,
+                "consumer.heartbeat.interval.ms must be less than consumer.session.timeout.ms; set both"
+            )
+        }
+    }
+
+    private func checkReplicationDefaults(_ changes: [ConfigChange], in next: MetadataImage)
+        throws(Failure)
+    {
+        let names = [
+            Settings.all.minInSyncReplicas.name, Settings.all.defaultReplicationFactor.name,
+        ]
+        let settings = next.settings(of: .clusterDefault, node: options.node)
+        guard changes.contains(where: { names.contains($0.name) }),
+            let minimum = settings.minInSyncReplicas,
+            let factor = settings.defaultReplicationFactor,
+            minimum > factor
+        else { return }
+        throw Failure(
+            .invalidConfig,
+            "min.insync.replicas \(minimum) is more than default.replication.factor \(factor), "
+                + "so new topics could not meet it; lower the first or raise the second")
     }
 }
 
@@ -152,15 +237,20 @@ extension ConfigDefinition {
     static func checked(
         _ name: String, for resource: ConfigResource
     ) throws(Failure) -> ConfigDefinition {
-        if let definition = named(name) {
+        if let definition = named(name, for: resource) {
             if definition.applies(to: resource) { return definition }
             let place =
                 switch definition.scope {
                 case .topics: "for a topic, or for the cluster as the default of all topics"
                 case .brokers: "for a broker, or for the cluster as the default of all brokers"
                 case .cluster: "for the cluster"
+                case .groups: "for a group"
                 }
             throw Failure(.invalidConfig, "\(name) is set \(place)")
+        }
+        if case .topic = resource, let definition = named(forBroker: name) {
+            throw Failure(
+                .invalidConfig, "\(name) is a broker config; for a topic, set \(definition.name)")
         }
         if NodeConfiguration.key(name) != nil {
             throw Failure(
@@ -174,7 +264,8 @@ extension ConfigDefinition {
 }
 
 extension MetadataImage {
-    func checkExists(_ resource: ConfigResource) throws(Failure) {
+    /// Throws if the resource is a topic or broker that does not exist, or a group without an id.
+    package func checkExists(_ resource: ConfigResource) throws(Failure) {
         switch resource {
         case .topic(let name):
             if topicIDs[name] != nil { return }
@@ -184,6 +275,8 @@ extension MetadataImage {
         case .broker(let id):
             if brokers[id] != nil { return }
             throw Failure(.brokerIDNotRegistered, "broker \(id) is not registered")
+        case .group(let name):
+            if name.isEmpty { throw Failure(.invalidRequest, "the group id must not be empty") }
         case .clusterDefault:
             return
         }
@@ -217,7 +310,7 @@ extension MetadataChangeBuilder {
         switch resource {
         case .clusterDefault:
             return image.unsettled.sorted()
-        case .broker:
+        case .broker, .group:
             return []
         case .topic(let name):
             guard let topic = image.topic(named: name) else { return [] }

@@ -72,10 +72,12 @@ extension ControllerState {
         if configs[minimum.name] == nil {
             configs[minimum.name] = minimum.write(options.node.minInSyncReplicas)
         }
-        for (name, value) in configs.sorted(by: { $0.key < $1.key }) {
-            builder.append(
-                .config(ConfigChange(resource: .topic(topic.name), name: name, value: value)))
+        let changes = configs.sorted { $0.key < $1.key }.map { name, value in
+            ConfigChange(
+                resource: .topic(topic.name), name: name, value: storedForm(of: value, named: name))
         }
+        for change in changes { builder.append(.config(change)) }
+        for change in changes { try check(change, in: builder.image) }
         for (number, replicas) in assignments.enumerated() {
             builder.append(
                 .partition(

@@ -25,7 +25,7 @@ struct FlushPolicyChanges: Sendable {
                 // A topic that is being created has no records.
                 guard image.topicIDs[name] != nil else { continue }
             case .clusterDefault: break
-            case .broker: continue
+            case .broker, .group: continue
             }
             guard image.settings(of: change.resource).flushPolicy != .commit else { continue }
             settledAt = settledAt.filter { $0.value > now }

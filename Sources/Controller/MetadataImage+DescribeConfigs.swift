@@ -1,4 +1,4 @@
-import Configuration
+package import Configuration
 package import Essentials
 import HashTreeCollections
 package import Metadata
@@ -9,6 +9,7 @@ package struct ConfigEntry: Equatable, Sendable {
         case topic
         case broker
         case cluster
+        case group
         case `default`
     }
 
@@ -51,13 +52,14 @@ extension MetadataImage {
     ) -> ConfigEntry {
         let cluster = configs[.clusterDefault]?[definition.name]
         let inherited = resource == .clusterDefault ? nil : cluster
-        let fallback = inherited ?? defaultValue(of: definition, for: resource, options)
+        let fallback = inherited ?? defaultValue(of: definition, for: resource, node: options.node)
         let own = configs[resource]?[definition.name]
         let source: ConfigEntry.Source =
             switch resource {
             case _ where own == nil: inherited == nil ? .default : .cluster
             case .topic: .topic
             case .broker: .broker
+            case .group: .group
             case .clusterDefault: .cluster
             }
         return ConfigEntry(
@@ -65,9 +67,20 @@ extension MetadataImage {
             documentation: definition.documentation)
     }
 
-    private func defaultValue(
-        of definition: ConfigDefinition, for resource: ConfigResource, _ options: ControllerOptions
+    /// Returns the value of a config that is set for neither the resource nor the cluster, as `node` sees it.
+    package func defaultValue(
+        of definition: ConfigDefinition, for resource: ConfigResource, node: NodeConfiguration
     ) -> String {
+        if case .group = resource {
+            let broker = settings(of: .broker(node.nodeID), node: node)
+            switch definition.name {
+            case Settings.all.consumerSessionTimeout.name:
+                return String(broker.groupSessionTimeout.milliseconds)
+            case Settings.all.consumerHeartbeatInterval.name:
+                return String(broker.groupHeartbeatInterval.milliseconds)
+            default: break
+            }
+        }
         if case .topic(let name) = resource,
             definition.name == Settings.all.minInSyncReplicas.name,
             let replicas = topic(named: name)?.partitions.first?.settledReplicas.count
@@ -76,6 +89,6 @@ extension MetadataImage {
         }
         guard definition.usesNodeValue, let key = definition.nodeKey.flatMap(NodeConfiguration.key)
         else { return definition.defaultValue }
-        return options.node.text(of: key)
+        return node.text(of: key)
     }
 }

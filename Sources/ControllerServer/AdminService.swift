@@ -153,7 +153,7 @@ package final class AdminService: @unchecked Sendable {
         _ call: ServiceCall<Void>
     ) {
         decide(call, validateOnly: validateOnly) { state, _ throws(Failure) in
-            let result = try state.alterConfigs(of: resource, alterations)
+            let result = try state.alterConfigs(of: resource, alterations, isForced: isForced)
             // C19: unless forced, a config change must not take a writable partition below min ISR.
             if !isForced { try state.checkPartitionsStayWritable(after: result) }
             return result

@@ -207,7 +207,7 @@ extension Kafka.ElectLeaders: AuditedAPI {
 private func configResource(_ type: Int8, _ name: String) -> String {
     switch type {
     case AccessResource.Kind.topic.rawValue: ChangeAudit.topic(name)
-    case KafkaAdmin.groupType: ChangeAudit.group(name)
+    case KafkaConfigResource.groupType: ChangeAudit.group(name)
     default: name.isEmpty ? "cluster" : "broker:" + name.truncated
     }
 }

@@ -67,7 +67,7 @@ struct KafkaTopicCreation: Sendable {
             try admin.services.cluster.authorize(.createTopic(topic.name), of: caller)
             if !validateOnly { try quota.check() }
             let created = try await admin.services.cluster.createTopic(
-                try NewTopic(topic), validateOnly: validateOnly, for: caller)
+                try NewTopic(topic, admin.configView), validateOnly: validateOnly, for: caller)
             entry.topicID = TopicID(created.topicID) ?? .zero
             entry.partitionCount = created.partitions
             entry.replicationFactor = Int16(clamping: created.replicationFactor)
@@ -82,12 +82,14 @@ struct KafkaTopicCreation: Sendable {
         async
     {
         do throws(Failure) {
-            topic.configs = try await admin.configs(ofTopic: topic.name, for: caller).map {
-                config in
-                let wire = config.wire(synonyms: false, documentation: false)
-                return Kafka.CreateTopics.Response.Topic.Config(
-                    name: wire.name, value: wire.value, configSource: wire.configSource)
-            }
+            topic.configs = try await admin.configs(of: .configs(.topic(topic.name)), for: caller)
+                .map {
+                    config in
+                    let wire = config.wire(synonyms: false, documentation: false)
+                    return Kafka.CreateTopics.Response.Topic.Config(
+                        name: wire.name, value: wire.value, readOnly: wire.readOnly,
+                        configSource: wire.configSource)
+                }
         } catch {
             topic.configError = error.kafkaCode
         }
@@ -135,9 +137,13 @@ extension Failure {
 
 extension NewTopic {
     /// - Throws: for invalid counts, including 0, which means the default in `NewTopic` (Kafka uses -1).
-    fileprivate init(_ topic: Kafka.CreateTopics.Request.Topic) throws(Failure) {
+    fileprivate init(_ topic: Kafka.CreateTopics.Request.Topic, _ view: KafkaConfigView)
+        throws(Failure)
+    {
         self.init(name: topic.name)
-        for config in topic.configs where !KafkaConfig.isIgnored(config.name, config.value) {
+        for config in topic.configs
+        where !view.omitsChange(of: config.name, to: config.value, for: .topic(topic.name)) {
+            try view.node.checkMessageSize(ofConfig: config.name, value: config.value ?? "")
             configs[config.name] = config.value
         }
         if topic.assignments.isEmpty {

@@ -24,6 +24,8 @@ package enum MetadataFeatures {
     package static let shareGroupPages: Int32 = 7
     /// From this level on `__consumer_offsets` has negative offsets, and the members of groups in Kafka's format.
     package static let kafkaGroupRecords: Int32 = 7
+    /// From this level on groups have configs, brokers have topic defaults, and values are stored in Kafka's spellings.
+    package static let kafkaConfigs: Int32 = 7
     /// From this level on partitions record whether an operator has chosen their replicas.
     package static let pinnedPartitions: Int32 = 7
     /// From this level on topics, groups and transactional ids are stored with the principal that they count against.

@@ -4,26 +4,32 @@ import HashTreeCollections
 
 /// The effective settings of a topic, a broker or the cluster: `image.settings(of: .topic("t")).segmentBytes`.
 ///
-/// The resource's own config takes precedence over the cluster's, and that over the node's configuration. Each access
-/// parses a string, so hot paths should cache the value.
+/// The resource's own config takes precedence over the cluster's, and that over the node's configuration. For a
+/// topic, the calling broker's own default precedes the cluster's. Each access parses a string, so hot paths should
+/// cache the value.
 @dynamicMemberLookup
 package struct EffectiveSettings: Equatable, Sendable {
     private let own: TreeDictionary<String, String>
+    private let broker: TreeDictionary<String, String>
     private let cluster: TreeDictionary<String, String>
     private let node: NodeConfiguration
 
     fileprivate init(
-        own: TreeDictionary<String, String>?, cluster: TreeDictionary<String, String>?,
+        own: TreeDictionary<String, String>?, broker: TreeDictionary<String, String>?,
+        cluster: TreeDictionary<String, String>?,
         node: NodeConfiguration
     ) {
         self.own = own ?? [:]
+        self.broker = broker ?? [:]
         self.cluster = cluster ?? [:]
         self.node = node
     }
 
     package subscript<Value>(dynamicMember path: KeyPath<Settings, Setting<Value>>) -> Value {
         let setting = Settings.all[keyPath: path]
-        if let value = (own[setting.name] ?? cluster[setting.name]).flatMap(setting.read) {
+        if let value = (own[setting.name] ?? broker[setting.name] ?? cluster[setting.name]).flatMap(
+            setting.read)
+        {
             return value
         }
         return setting.config?.usesNodeValue == false ? setting.defaultValue : node[setting]
@@ -35,8 +41,10 @@ extension MetadataImage {
     package func settings(
         of resource: ConfigResource, node: NodeConfiguration = .defaults
     ) -> EffectiveSettings {
-        EffectiveSettings(
-            own: configs[resource], cluster: configs[.clusterDefault], node: node)
+        var broker: TreeDictionary<String, String>?
+        if case .topic = resource { broker = configs[.broker(node.nodeID)] }
+        return EffectiveSettings(
+            own: configs[resource], broker: broker, cluster: configs[.clusterDefault], node: node)
     }
 
     /// Returns the value set for the resource or the cluster; `nil` if the node's configuration applies.
@@ -45,6 +53,11 @@ extension MetadataImage {
     ) -> Value? {
         (configs[resource]?[setting.name] ?? configs[.clusterDefault]?[setting.name])
             .flatMap(setting.read)
+    }
+
+    /// The groups that have configs, in no particular order.
+    package var configuredGroups: [String] {
+        configs.keys.compactMap { if case .group(let name) = $0 { name } else { nil } }
     }
 
     /// Whether a broker is excluded from new replica assignments.
@@ -68,9 +81,19 @@ extension MetadataImage {
 extension ConfigDefinition {
     /// Whether it may be set for `resource`.
     package func applies(to resource: ConfigResource) -> Bool {
-        switch (resource, scope) {
-        case (.clusterDefault, _), (.topic, .topics), (.broker, .brokers): true
-        case (.topic, .brokers), (.topic, .cluster), (.broker, .topics), (.broker, .cluster): false
+        switch resource {
+        case .clusterDefault: scope != .groups
+        case .topic: scope == .topics
+        case .broker: isPerBroker
+        case .group: scope == .groups
+        }
+    }
+
+    /// Returns the config that `name` means for `resource`; brokers and the cluster also take Kafka's broker names.
+    package static func named(_ name: String, for resource: ConfigResource) -> ConfigDefinition? {
+        switch resource {
+        case .topic, .group: named(name)
+        case .broker, .clusterDefault: named(forBroker: name)
         }
     }
 }

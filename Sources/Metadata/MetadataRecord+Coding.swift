@@ -318,6 +318,9 @@ extension ConfigChange {
         case .broker(let id):
             wire.resourceKind = .broker
             wire.resourceName = id.description
+        case .group(let group):
+            wire.resourceKind = .group
+            wire.resourceName = group
         case .clusterDefault:
             wire.resourceKind = .broker
         }
@@ -331,6 +334,8 @@ extension ConfigChange {
         switch wire.resourceKind {
         case .topic:
             resource = .topic(wire.resourceName)
+        case .group:
+            resource = .group(wire.resourceName)
         case .broker where wire.resourceName.isEmpty:
             resource = .clusterDefault
         case .broker:

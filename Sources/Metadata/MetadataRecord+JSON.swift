@@ -160,11 +160,13 @@ extension PartitionChange {
 extension ConfigChange {
     fileprivate var json: JSONValue {
         let topic: JSONValue? = if case .topic(let name) = resource { JSONValue(name) } else { nil }
+        let group: JSONValue? = if case .group(let name) = resource { JSONValue(name) } else { nil }
         let broker: JSONValue? =
             if case .broker(let id) = resource { JSONValue(id.rawValue) } else { nil }
         return JSONValue(fields: [
             "topic": topic,
             "brokerId": broker,
+            "group": group,
             "cluster": resource == .clusterDefault ? JSONValue(true) : nil,
             "name": JSONValue(name),
             "value": value.map { JSONValue($0) } ?? .null,

@@ -42,7 +42,7 @@ extension MetadataRecord {
         case .config(let change):
             let resource =
                 switch change.resource {
-                case .topic(let name): name.utf8.count
+                case .topic(let name), .group(let name): name.utf8.count
                 case .broker, .clusterDefault: 11
                 }
             return frame + 32 + resource + change.name.utf8.count + (change.value?.utf8.count ?? 0)

@@ -95,6 +95,8 @@ package enum ConfigResource: Hashable, Sendable {
     case broker(NodeID)
     /// The defaults for all brokers and topics.
     case clusterDefault
+    /// A group, which need not exist.
+    case group(String)
 }
 
 /// Sets one config, or removes it where `value` is `nil`.

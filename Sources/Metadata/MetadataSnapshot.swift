@@ -100,11 +100,14 @@ private enum SnapshotSection {
 }
 
 extension ConfigResource: Comparable {
-    /// The cluster's default, then brokers by id, then topics by name.
+    /// The cluster's default, then brokers by id, then topics and groups by name.
     package static func < (left: ConfigResource, right: ConfigResource) -> Bool {
         switch (left, right) {
         case (.topic(let left), .topic(let right)): left < right
         case (.broker(let left), .broker(let right)): left < right
+        case (.group(let left), .group(let right)): left < right
+        case (_, .group): true
+        case (.group, _): false
         case (.clusterDefault, .clusterDefault): false
         case (.clusterDefault, _), (.broker, .topic): true
         case (.topic, .broker), (_, .clusterDefault): false

@@ -74,6 +74,7 @@ package struct MetadataTree: Sendable {
         case broker(BrokerRegistration)
         case configs
         case configuredBrokers
+        case configuredGroups
         case configuredTopics
         case configsOf(ConfigResource)
         case features
@@ -95,11 +96,14 @@ package struct MetadataTree: Sendable {
             return switch name {
             case "brokers": .configuredBrokers
             case "cluster": .configsOf(.clusterDefault)
+            case "groups": .configuredGroups
             case "topics": .configuredTopics
             default: nil
             }
         case .configuredBrokers:
             return Int32(name).flatMap { configs(of: .broker(NodeID($0))) }
+        case .configuredGroups:
+            return configs(of: .group(name))
         case .configuredTopics:
             return configs(of: .topic(name))
         case .configsOf(let resource):
@@ -146,7 +150,9 @@ package struct MetadataTree: Sendable {
         case .broker(let broker):
             return .value(broker.json.text())
         case .configs:
-            return .directory(["brokers", "cluster", "topics"])
+            return .directory(["brokers", "cluster", "groups", "topics"])
+        case .configuredGroups:
+            return .directory(image.configuredGroups.sorted())
         case .configuredBrokers:
             let ids = image.configs.keys.compactMap { resource in
                 if case .broker(let id) = resource { id } else { nil }

@@ -43,9 +43,8 @@ final class ConnectionLimiter: Sendable {
     private static let idleEvictionInterval = Duration.seconds(1)
     private static let warningInterval = Duration.seconds(10)
 
-    private let limit: Int
-    private let defaultHostLimit: Int
-    private let hostLimits: [String: Int]
+    /// The limits, with overrides by IP address only.
+    private let limits = Mutex(PortLimits())
     private let logger: Logger
 
     /// A lock, because connections open and close on all event loops.
@@ -53,22 +52,31 @@ final class ConnectionLimiter: Sendable {
 
     /// - Throws: `INVALID_CONFIG` if a host with a limit override cannot be resolved.
     init(_ limits: PortLimits, logger: Logger) throws(Failure) {
-        var hostLimits: [String: Int] = [:]
-        for (host, limit) in limits.maxConnectionsByHost.sorted(by: <) {
-            let addresses = Self.addresses(of: host)
-            guard !addresses.isEmpty else {
-                throw Failure(
-                    .invalidConfig,
-                    "max.connections.per.ip.overrides names '\(host)', which cannot be resolved; "
-                        + "correct it, or give the IP address")
-            }
-            for address in addresses { hostLimits[address] = limit }
-        }
-        self.hostLimits = hostLimits
-        limit = limits.maxConnections
-        defaultHostLimit = limits.maxConnectionsPerHost ?? .max
         self.logger = logger
+        try update(limits)
     }
+
+    /// Applies limits to new connections; blocks while it resolves host names.
+    ///
+    /// - Throws: `INVALID_CONFIG` if a host cannot be resolved. All other limits are applied nevertheless.
+    func update(_ new: PortLimits) throws(Failure) {
+        var resolved = new
+        resolved.maxConnectionsByHost = [:]
+        var unresolved: String?
+        for (host, limit) in new.maxConnectionsByHost.sorted(by: <) {
+            let addresses = Self.addresses(of: host)
+            if addresses.isEmpty { unresolved = host }
+            for address in addresses { resolved.maxConnectionsByHost[address] = limit }
+        }
+        limits.withLock { [resolved] in $0 = resolved }
+        guard let unresolved else { return }
+        throw Failure(
+            .invalidConfig,
+            "max.connections.per.ip.overrides names '\(unresolved)', which cannot be resolved; "
+                + "correct it, or give the IP address")
+    }
+
+    private var limit: Int { limits.withLock { $0.maxConnections } }
 
     /// Resolves all IPv4 and IPv6 addresses of a host, because it may connect from any of them.
     private static func addresses(of host: String) -> [String] {
@@ -95,7 +103,9 @@ final class ConnectionLimiter: Sendable {
         let now = MonotonicTime(
             nanoseconds: Int64(clamping: channel.eventLoop.now.uptimeNanoseconds))
         let host = connection.caller.host
-        let hostLimit = hostLimits[host] ?? defaultHostLimit
+        let hostLimit = limits.withLock {
+            $0.maxConnectionsByHost[host] ?? $0.maxConnectionsPerHost ?? Int.max
+        }
         let decision = state.withLock { state -> Decision in
             guard !state.isStopping else { return .refused(idleCandidates: []) }
             guard isWithinQuota else {

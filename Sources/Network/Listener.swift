@@ -79,6 +79,11 @@ package final class Listener: Sendable {
     /// The number of open connections.
     package var connectionCount: Int { connections.count }
 
+    /// Changes the limits on the number of connections, and keeps the open ones; blocks while it resolves host names.
+    ///
+    /// - Throws: if a host cannot be resolved. All other limits are applied nevertheless.
+    package func limitConnections(to limits: PortLimits) throws { try connections.update(limits) }
+
     /// Asks clients to reconnect, for example after a certificate rotation.
     package func renewConnections() { connections.renew() }
 

@@ -115,6 +115,8 @@ extension BrokerPeers.Use {
         switch self {
         case .calls, .searches: break
         case .fetches:
+            // A response holds at least one batch, however large the topic allows batches to be.
+            limits.maxMessageBytes = Int(Int32.max)
             // Consumers wait here for a long time, and must learn quickly that their leader or replica has stalled.
             limits.keepAliveInterval = .seconds(1)
             limits.keepAliveTimeout = .seconds(2)

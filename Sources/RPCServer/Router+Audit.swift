@@ -84,10 +84,15 @@ struct AuditedMethod: Sendable {
         "Admin/AlterConfigs": AuditedMethod { (request: WireAlterConfigsRequest, audit) in
             guard !request.validateOnly else { return }
             let name = request.resourceName.truncated
+            let resource =
+                switch request.resourceType {
+                case .topic: ChangeAudit.topic(name)
+                case .group: ChangeAudit.group(name)
+                case .broker: "broker:" + name
+                case .cluster, .unspecified, .UNRECOGNIZED: "cluster"
+                }
             audit.record(
-                request.resourceType == .topic
-                    ? ChangeAudit.topic(name)
-                    : request.resourceType == .broker ? "broker:" + name : "cluster",
+                resource,
                 request.changes.map {
                     "\($0.operation) "
                         + ChangeAudit.config($0.name, $0.operation == .delete ? nil : $0.value)

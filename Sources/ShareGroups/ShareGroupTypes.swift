@@ -22,7 +22,7 @@ package struct ShareGroupSettings: Equatable, Sendable {
     package init() {}
 
     /// - Throws: `INVALID_CONFIG`.
-    func validate() throws(Failure) {
+    package func validate() throws(Failure) {
         guard (.milliseconds(100)...Self.maxDuration).contains(lockDuration) else {
             throw Failure(.invalidConfig, "the lock duration must be between 100 ms and 1 hour")
         }

@@ -48,6 +48,7 @@ struct LiveConfigTests {
             let steps: [(ConfigResource, String?, Int)] = [
                 (.clusterDefault, "2000", 2000), (.topic("t"), "3000", 3000),
                 (.clusterDefault, "4000", 3000), (.topic("t"), nil, 4000),
+                (.broker(1), "5000", 5000), (.broker(1), nil, 4000),
                 (.clusterDefault, nil, 1_048_588),
             ]
             for (resource, value, expected) in steps {
@@ -56,6 +57,20 @@ struct LiveConfigTests {
                     try await settings(cluster).maxMessageBytes == expected
                 }
             }
+        }
+    }
+
+    @Test func theCleanerAndProducerExpirationFollowBrokerConfigs() async throws {
+        try await ReplicaCluster.run(brokers: [1]) { cluster in
+            set("log.cleaner.threads", "2", of: .broker(1), in: cluster)
+            set("log.cleaner.io.max.bytes.per.second", "1.0E7", of: .clusterDefault, in: cluster)
+            set("producer.id.expiration.ms", "5000", of: .broker(1), in: cluster)
+            let manager = try cluster.manager(1)
+            try await cluster.eventually("the last change is applied") {
+                manager.environment.limits.producerExpiration == .seconds(5)
+            }
+            #expect(manager.cleaner.options.threads == 2)
+            #expect(manager.cleaner.options.maxBytesPerSecond == 10_000_000)
         }
     }
 

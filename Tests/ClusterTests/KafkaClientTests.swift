@@ -46,6 +46,16 @@ extension ClusterTests {
         }
 
         @Test(.enabled(if: RunningProcess.python != nil))
+        func configsBehaveAsKafkasToolsExpect() async throws {
+            try await Cluster.with(brokers: 1, settings: Cluster.smallInternalTopics) { cluster in
+                let python = try #require(RunningProcess.python)
+                let script = Self.clients.appendingPathComponent("configs.py").path
+                let output = try await run(python, [script, cluster.bootstrap], cluster)
+                #expect(output.contains("all is well"))
+            }
+        }
+
+        @Test(.enabled(if: RunningProcess.python != nil))
         func transactionsAndShareGroupsWork() async throws {
             try await Cluster.with(brokers: 2, settings: Cluster.smallInternalTopics) { cluster in
                 let python = try #require(RunningProcess.python)

@@ -68,6 +68,13 @@ import Testing
 
             \(dynamicConfigs(.cluster))
 
+            ## Group configs
+
+            Kafka's tools set these for a group. They also map `share.auto.offset.reset`, `share.delivery.count.limit` and
+            `share.record.lock.duration.ms` to the settings of `millrace group configure`.
+
+            \(dynamicConfigs(.groups))
+
             """
     }
 

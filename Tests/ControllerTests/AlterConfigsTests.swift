@@ -69,7 +69,7 @@ import Testing
         #expect(try entry(.topic("t"), "cleanup.policy").value == "compact")
         #expect(
             refused(.topic("t"), "cleanup.policy", .subtract("compact"))
-                .contains("would be empty"))
+                .contains("needs metadata level 7"))
         #expect(refused(.topic("t"), "cleanup.policy", .append("burn")).contains("not 'burn'"))
         #expect(refused(.topic("t"), "retention.ms", .append("5")).contains("is not a list"))
     }
@@ -102,7 +102,7 @@ import Testing
         #expect(
             refused(.broker(1), "replica.lag.time", .delete).contains("'replica.lag.time.max.ms'"))
         #expect(refused(.topic("t"), "replica.lag.time.max.ms", .set("5")).contains("for a broker"))
-        #expect(refused(.broker(1), "retention.ms", .set("5")).contains("for a topic"))
+        #expect(refused(.broker(1), "flush.policy", .set("os")).contains("for a topic"))
         #expect(refused(.broker(1), "num.partitions", .set("5")).contains("for the cluster"))
         #expect(refused(.broker(1), "log.dirs", .set("/x")).contains("restart the node"))
         #expect(refused(.clusterDefault, "log.dirs", .delete).contains("restart the node"))
@@ -159,6 +159,59 @@ import Testing
         #expect(cluster.image.configs.isEmpty)
     }
 
+    // MARK: Kafka's configs
+
+    @Test(arguments: [
+        ("unclean.leader.election.enable", "True", "true"), ("retention.bytes", "-2", "-1"),
+        ("index.interval.bytes", "0", "1"),
+    ])
+    mutating func valuesAreStoredAsGivenOnceAllNodesCanReadThem(
+        name: String, given: String, effective: String
+    ) throws {
+        try cluster.create("old", configs: [name: given])
+        #expect(try entry(.topic("old"), name).value == effective)
+        try cluster.raiseLevel(to: MetadataFeatures.kafkaConfigs)
+        try alter(.topic("t"), name, .set(given))
+        #expect(try entry(.topic("t"), name).value == given)
+    }
+
+    @Test mutating func aBrokersTopicDefaultPrecedesTheClusters() throws {
+        #expect(refused(.broker(1), "log.retention.ms", .set("1")).contains("metadata level"))
+        try cluster.raiseLevel(to: MetadataFeatures.kafkaConfigs)
+        try alter(.broker(1), "log.retention.ms", .set("1"))
+        try alter(.clusterDefault, "log.retention.ms", .set("2"))
+        for id in [1, 2] as [NodeID] {
+            let settings = cluster.image.settings(
+                of: .topic("t"), node: NodeConfiguration(nodeID: id))
+            #expect(settings.retention == .milliseconds(id.rawValue))
+        }
+    }
+
+    @Test mutating func configsThatCannotBeHonoredAreRefused() throws {
+        #expect(
+            refused(.topic("t"), "max.message.bytes", .set("67108864")).contains("at most 67043328")
+        )
+        #expect(
+            refused(.clusterDefault, "message.max.bytes", .set("99999999")).contains(
+                "socket.request"))
+        try alter(.topic("t"), "max.message.bytes", .set("67043328"))
+        try alter(.topic("t"), "max.compaction.lag.ms", .set("5"))
+        #expect(
+            refused(.topic("t"), "min.compaction.lag.ms", .set("6")).contains("lower the first"))
+    }
+
+    @Test mutating func groupConfigsAreValidatedAndStored() throws {
+        let name = "consumer.session.timeout.ms"
+        #expect(refused(.group("g"), name, .set("50000")).contains("metadata level"))
+        try cluster.raiseLevel(to: MetadataFeatures.kafkaConfigs)
+        #expect(refused(.group("g"), name, .set("10")).contains("group.min.session.timeout.ms"))
+        #expect(refused(.group("g"), name, .set("2000")).contains("must be less"))
+        #expect(refused(.clusterDefault, name, .set("50000")).contains("for a group"))
+        try alter(.group("g"), name, .set("50000"))
+        #expect(try entry(.group("g"), name).source == .group)
+        #expect(try entry(.group("other"), name).value == "45000")
+    }
+
     // MARK: Descriptions
 
     @Test mutating func describeReturnsValueSourceAndDefault() throws {
@@ -186,8 +239,8 @@ import Testing
         let topic = try names(.topic("t"))
         #expect(topic == ConfigDefinition.all.filter { $0.scope == .topics }.map(\.name))
         let broker = try names(.broker(1))
-        #expect(broker == ConfigDefinition.all.filter { $0.scope == .brokers }.map(\.name))
-        #expect(try names(.clusterDefault).count > topic.count + broker.count)
+        #expect(broker == ConfigDefinition.all.filter { $0.isPerBroker }.map(\.name))
+        #expect(try names(.clusterDefault).count > Set(topic + broker).count)
         #expect(throws: Failure.self) {
             try cluster.image.describeConfigs(
                 of: .topic("t"), names: ["nonsense"], options: cluster.state.options)

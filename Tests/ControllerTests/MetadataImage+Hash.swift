@@ -148,6 +148,9 @@ private struct ContentHasher {
 
     mutating func combine(_ resource: ConfigResource) {
         switch resource {
+        case .group(let name):
+            combine(4 as UInt64)
+            combine(name)
         case .clusterDefault:
             combine(1 as UInt64)
         case .broker(let id):

@@ -48,7 +48,7 @@ import Testing
         #expect(try entries("/topics/t") == ["id", "partitions"])
         #expect(try entries("/topics/t/partitions") == ["0", "1"])
         #expect(try entries("/topicIds")?.count == 2)
-        #expect(try entries("/configs") == ["brokers", "cluster", "topics"])
+        #expect(try entries("/configs") == ["brokers", "cluster", "groups", "topics"])
         #expect(try entries("/configs/brokers") == ["2"])
         #expect(try entries("/configs/topics") == ["t"])
         #expect(try entries("/configs/topics/t") == ["retention.ms"])

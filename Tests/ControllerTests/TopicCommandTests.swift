@@ -59,6 +59,7 @@ import Testing
                 of: .topic(name), [ConfigAlteration(name: config, operation: .set(value))])
         }
         #expect(thrownErrorCode { try alter("cleanup.policy", "delete") } == .invalidTopicException)
+        try alter("cleanup.policy", "compact")
         try alter("segment.bytes", "1000000")
     }
 

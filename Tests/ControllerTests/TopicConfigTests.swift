@@ -28,11 +28,12 @@ import Testing
 
     @Test(arguments: [
         ("min.insync.replicas", "0"), ("min.insync.replicas", "two"), ("retention.ms", "-2"),
-        ("segment.bytes", "1"), ("min.cleanable.dirty.ratio", "2"), ("flush.ms", "0"),
+        ("segment.bytes", "1"), ("min.cleanable.dirty.ratio", "2"), ("flush.ms", "-1"),
         ("flush.messages", "0"), ("message.timestamp.type", "createtime"),
-        ("message.timestamp.after.max.ms", "-1"), ("index.interval.bytes", "0"),
-        ("segment.index.bytes", "4"), ("file.delete.delay.ms", "-1"),
-        ("flush.policy", "sometimes"), ("cleanup.policy", ""),
+        ("message.timestamp.after.max.ms", "-1"), ("index.interval.bytes", "-1"),
+        ("segment.index.bytes", "3"), ("file.delete.delay.ms", "-1"),
+        ("flush.policy", "sometimes"), ("cleanup.policy", ","), ("remote.storage.enable", "True"),
+        ("compression.zstd.level", "23"), ("leader.replication.throttled.replicas", "0:1,*"),
         ("cleanup.policy", "delete,burn"), ("unclean.leader.election.enable", "yes"),
         ("compression.type", "rar"), ("max.message.bytes", "99999999999999999999"),
     ])

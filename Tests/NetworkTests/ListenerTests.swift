@@ -54,6 +54,11 @@ import Testing
             #expect(await first.receives("TOY!"))
             await (try await connect(listener, group)).ended()
             #expect(!first.hasEnded && listener.connectionCount == 1)
+
+            try listener.limitConnections(to: PortLimits())
+            let second = try await connect(listener, group)
+            try await second.send("TOY!")
+            #expect(await second.receives("TOY!"))
         }
     }
 

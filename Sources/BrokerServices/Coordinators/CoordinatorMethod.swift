@@ -14,7 +14,7 @@ package struct CoordinatorMethod<
     package let coordinators: Coordinators<State>
     package let peers: BrokerPeers
     /// Authorizes the request, and returns the name that selects the coordinator.
-    package let admit: @Sendable (Request, Caller) throws(Failure) -> String
+    package var admit: @Sendable (Request, Caller) throws(Failure) -> String
     /// Serves the request if this broker is the coordinator; on the caller's event loop.
     package let here:
         @Sendable (Request, CoordinatorPartition<State>, ServiceCall<Response>) throws(Failure) ->

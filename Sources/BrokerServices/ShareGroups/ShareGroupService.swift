@@ -204,6 +204,40 @@ package struct ShareGroupService: Sendable {
         }.filtered { settings, caller in settings.filter(by: visibility(for: caller)) }
     }
 
+    /// `configure` with the permissions of Kafka's group configs, which include no dead-letter topic.
+    package var alterConfigs: Method<WireConfigureQueueRequest, WireQueueSettings> {
+        var method = configure
+        method.admit = { request, caller throws(Failure) in
+            try authorizer.require(.alterGroupConfigs(request.group), of: caller)
+            return request.group
+        }
+        return method
+    }
+
+    /// `describe` with the permissions of Kafka's group configs.
+    package var describeConfigs: Method<WireDescribeQueueRequest, WireQueueDescription> {
+        var method = describe
+        method.admit = { request, caller throws(Failure) in
+            try authorizer.require(.describeGroupConfigs(request.group), of: caller)
+            return request.group
+        }
+        return method
+    }
+
+    /// The settings of a group that has not been configured.
+    package static var defaultSettings: WireQueueSettings {
+        WireQueueSettings(ShareGroupSettings())
+    }
+
+    /// Checks changes to a group's settings without applying them.
+    ///
+    /// - Throws: `INVALID_CONFIG`.
+    package static func validate(_ changes: WireQueueSettings) throws(Failure) {
+        var settings = ShareGroupSettings()
+        settings.apply(changes)
+        try settings.validate()
+    }
+
     package var redeliver: Method<WireRedeliverRequest, WireRedeliverResponse> {
         method("Redeliver", needs: { ($0.group, .consume, [$0.topic]) }) {
             request, shareGroups, call throws(Failure) in

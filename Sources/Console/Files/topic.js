@@ -167,7 +167,9 @@ function warningAbout(name, before, after) {
     return "Records will be deleted by age, including the latest record of a key.";
   }
   return (
-    name === "unclean.leader.election.enable" && after === "true" && "Acknowledged records may be lost in an election."
+    name === "unclean.leader.election.enable" &&
+    after.toLowerCase() === "true" &&
+    "Acknowledged records may be lost in an election."
   );
 }
 

@@ -199,6 +199,8 @@ struct ClusterChangeBuilder: Sendable {
                 .broker, "broker \(id) was \(change.value == nil ? "un" : "")cordoned", node: id)
         case .broker(let id):
             addEvent(.config, "config \(change.name) of broker \(id) \(what)", node: id)
+        // X8: events are not filtered by group, so they name none.
+        case .group: addEvent(.config, "config \(change.name) of a group \(what)")
         case .clusterDefault: addEvent(.config, "config \(change.name) of the cluster \(what)")
         }
     }

@@ -38,6 +38,8 @@ extension ConfigResource {
         switch type {
         case .topic:
             self = .topic(name)
+        case .group:
+            self = .group(name)
         case .broker:
             guard let id = Int32(name) else {
                 throw Failure(
@@ -54,7 +56,8 @@ extension ConfigResource {
             self = .clusterDefault
         case .unspecified, .UNRECOGNIZED:
             throw Failure(
-                .invalidRequest, "`resource_type` must be a topic, a broker or the cluster")
+                .invalidRequest, "`resource_type` must be a topic, a broker, a group or the cluster"
+            )
         }
     }
 }

@@ -2,29 +2,55 @@ import AdminProtos
 import BrokerServices
 import Configuration
 import Controller
+import DataProtos
 import Essentials
 import HashTreeCollections
 import KafkaWire
 import Metadata
 import NodeCore
+import SwiftProtobuf
 
 /// `DescribeConfigs`, `AlterConfigs`, `IncrementalAlterConfigs` and `ListConfigResources`.
-///
-/// Kafka's broker resource with an empty name maps to the cluster defaults. There, Kafka uses other names for topic
-/// configs, such as `log.retention.ms` for `retention.ms`.
 extension KafkaAdmin {
+    /// The maximum number of groups that one request describes, because every name has a description.
+    private static let maxDescribedGroups = 2_000
+
+    var configView: KafkaConfigView { KafkaConfigView(image: metadata, node: configuration) }
+
     func describeConfigs(
         _ request: Kafka.DescribeConfigs.Request, _ context: KafkaContext
     ) async -> Kafka.DescribeConfigs.Response {
         var response = Kafka.DescribeConfigs.Response()
         let resources = request.resources.withoutRepetition {
             // "1", "01" and "+1" are the same broker.
-            let broker =
-                $0.resourceType == NamedResource.brokerType ? Int32($0.resourceName) : nil
+            let isBroker = [KafkaConfigResource.brokerType, KafkaConfigResource.loggerType]
+                .contains($0.resourceType)
+            let broker = isBroker ? Int32($0.resourceName) : nil
             return "\($0.resourceType) \(broker?.description ?? $0.resourceName)"
         }
+        let groupCount = resources.count { $0.resourceType == KafkaConfigResource.groupType }
         for resource in resources where !Task.isCancelled {
-            response.results.append(await describe(resource, for: request, of: context.caller))
+            var result = Kafka.DescribeConfigs.Response.Result(
+                resourceType: resource.resourceType, resourceName: resource.resourceName)
+            do throws(Failure) {
+                guard groupCount <= Self.maxDescribedGroups else {
+                    throw Failure(
+                        .invalidRequest,
+                        "describe at most \(Self.maxDescribedGroups) groups per request")
+                }
+                let entries = try await configs(
+                    of: KafkaConfigResource(resource.resourceType, resource.resourceName),
+                    for: context.caller)
+                let keys = Set(resource.configurationKeys ?? [])
+                result.configs = entries.filter { keys.isEmpty || keys.contains($0.name) }.map {
+                    $0.wire(
+                        synonyms: request.includeSynonyms,
+                        documentation: request.includeDocumentation)
+                }
+            } catch {
+                (result.error, result.errorMessage) = error.kafkaError
+            }
+            response.results.append(result)
         }
         return response
     }
@@ -37,15 +63,9 @@ extension KafkaAdmin {
             var entry = Kafka.IncrementalAlterConfigs.Response.Resource(
                 resourceType: resource.resourceType, resourceName: resource.resourceName)
             do throws(Failure) {
-                if resource.resourceType == Self.groupType {
-                    try await alterShareGroup(
-                        resource, validateOnly: request.validateOnly, for: context.caller)
-                    response.resources.append(entry)
-                    continue
-                }
-                let named = try NamedResource(resource.resourceType, resource.resourceName)
+                let named = try KafkaConfigResource(resource.resourceType, resource.resourceName)
                 let changes = try resource.configs.map { config throws(Failure) in
-                    try WireConfigAlteration(config, of: named)
+                    try WireConfigAlteration(config)
                 }
                 try await alter(
                     named, changes, validateOnly: request.validateOnly, for: context.caller)
@@ -66,7 +86,7 @@ extension KafkaAdmin {
             var entry = Kafka.AlterConfigs.Response.Resource(
                 resourceType: resource.resourceType, resourceName: resource.resourceName)
             do throws(Failure) {
-                let named = try NamedResource(resource.resourceType, resource.resourceName)
+                let named = try KafkaConfigResource(resource.resourceType, resource.resourceName)
                 try await alter(
                     named, replacement(of: named, by: resource.configs),
                     validateOnly: request.validateOnly, for: context.caller)
@@ -96,38 +116,136 @@ extension KafkaAdmin {
         _ types: [Int8]
     ) -> [Kafka.ListConfigResources.Response.Resource] {
         let image = metadata
-        func has(_ type: Int8) -> Bool { types.isEmpty || types.contains(type) }
-        var resources: [Kafka.ListConfigResources.Response.Resource] = []
-        if has(NamedResource.topicType) {
-            resources += image.topicIDs.keys.sorted().map { name in
-                Kafka.ListConfigResources.Response.Resource(
-                    resourceName: name, resourceType: NamedResource.topicType)
+        let brokers = image.brokers.keys.sorted().map(\.description)
+        let names: [(type: Int8, names: [String])] = [
+            (KafkaConfigResource.topicType, image.topicIDs.keys.sorted()),
+            (KafkaConfigResource.brokerType, brokers), (KafkaConfigResource.loggerType, brokers),
+            (KafkaConfigResource.groupType, image.configuredGroups.sorted()),
+        ]
+        return names.filter { types.isEmpty || types.contains($0.type) }.flatMap { type, names in
+            names.map {
+                Kafka.ListConfigResources.Response.Resource(resourceName: $0, resourceType: type)
             }
         }
-        if has(NamedResource.brokerType) {
-            resources += image.brokers.keys.sorted().map { id in
-                Kafka.ListConfigResources.Response.Resource(
-                    resourceName: String(id.rawValue), resourceType: NamedResource.brokerType)
-            }
+    }
+
+    /// Returns a resource's configs as they apply on this broker, if the caller may describe them.
+    func configs(of resource: KafkaConfigResource, for caller: Caller) async throws(Failure)
+        -> [KafkaConfig]
+    {
+        try services.cluster.authorize(resource.operations.describe, of: caller)
+        let view = configView
+        switch resource {
+        case .configs(.topic(let name)):
+            try view.image.checkExists(.topic(name))
+            return view.topic(name)
+        case .configs(.group(let name)):
+            let settings = try await shareSettings(of: name, for: caller)
+            return view.group(name) + ShareGroupConfig.allCases.map { $0.entry(for: settings) }
+        case .configs(.clusterDefault):
+            return view.cluster
+        case .configs(.broker(let id)):
+            try checkIsLocal(id)
+            return view.broker
+        case .loggers(let id):
+            try checkIsLocal(id)
+            return view.loggers
         }
-        return resources
+    }
+
+    private func checkIsLocal(_ id: NodeID) throws(Failure) {
+        guard id != configuration.nodeID else { return }
+        throw Failure(
+            .invalidRequest,
+            "this is broker \(configuration.nodeID); send the request to broker \(id)")
     }
 
     // MARK: Altering
 
     private func alter(
-        _ resource: NamedResource, _ changes: [WireConfigAlteration], validateOnly: Bool,
+        _ resource: KafkaConfigResource, _ changes: [WireConfigAlteration], validateOnly: Bool,
         for caller: Caller
     ) async throws(Failure) {
-        try services.cluster.authorize(.alterConfigs(topic: resource.topic), of: caller)
-        let changes = changes.filter {
-            !KafkaConfig.isIgnored($0.name, $0.operation == .delete ? nil : $0.value)
+        try services.cluster.authorize(resource.operations.alter, of: caller)
+        switch resource {
+        case .configs(.group(let name)):
+            try await alter(group: name, changes, validateOnly: validateOnly, for: caller)
+        case .configs(let resource):
+            try await store(changes, of: resource, validateOnly: validateOnly, for: caller)
+        case .loggers(let id):
+            try checkIsLocal(id)
+            try await store(
+                [logLevelChange(for: changes)], of: .broker(id), validateOnly: validateOnly,
+                for: caller)
         }
-        guard !changes.isEmpty else { return }
+    }
+
+    /// Changes a group's configs in the metadata and at its share coordinator, if all changes are valid.
+    private func alter(
+        group: String, _ changes: [WireConfigAlteration], validateOnly: Bool, for caller: Caller
+    ) async throws(Failure) {
+        var settings = WireQueueSettings()
+        var others: [WireConfigAlteration] = []
+        var onlyDeletes = true
+        for change in changes {
+            guard let config = ShareGroupConfig(rawValue: change.name) else {
+                others.append(change)
+                continue
+            }
+            try config.set(change.scalarValue(), in: &settings)
+            if change.operation == .set { onlyDeletes = false }
+        }
+        try await store(others, of: .group(group), validateOnly: validateOnly, for: caller)
+        guard !validateOnly, settings != WireQueueSettings() else { return }
+        // Deleting configs must not create a share group.
+        if onlyDeletes, try await shareSettings(of: group, for: caller) == nil { return }
+        try await configureShareGroup(group, settings, for: caller)
+    }
+
+    /// Translates changes of this broker's loggers into one change of its `log.level`.
+    private func logLevelChange(for changes: [WireConfigAlteration]) throws(Failure)
+        -> WireConfigAlteration
+    {
+        let (image, name) = (metadata, Settings.all.logLevels.name)
+        var levels = image.settings(of: .broker(configuration.nodeID), node: configuration)
+            .logLevels
+        for change in changes { try levels.setLevel(change.scalarValue(), ofLogger: change.name) }
+        return levels == image.settings(of: .clusterDefault, node: configuration).logLevels
+            ? WireConfigAlteration(name: name, .delete)
+            : WireConfigAlteration(name: name, .set, levels.description)
+    }
+
+    /// Sends changes to the active controller.
+    private func store(
+        _ changes: [WireConfigAlteration], of resource: ConfigResource, validateOnly: Bool,
+        for caller: Caller
+    ) async throws(Failure) {
+        let view = configView
         var request = WireAlterConfigsRequest()
-        request.resourceType = resource.wireType
-        request.resourceName = resource.name
-        request.changes = changes
+        for var change in changes {
+            if let definition = ConfigDefinition.named(change.name, for: resource),
+                definition.applies(to: resource)
+            {
+                change.name = definition.name
+            } else if change.operation == .delete {
+                // As in Kafka. MirrorMaker deletes every config that is at its default in the source cluster.
+                continue
+            }
+            let value = change.operation == .delete ? nil : change.value
+            if view.omitsChange(of: change.name, to: value, for: resource) { continue }
+            if let value, value != view.image.configs[resource]?[change.name] {
+                try configuration.checkMessageSize(ofConfig: change.name, value: value)
+            }
+            request.changes.append(change)
+        }
+        guard !request.changes.isEmpty else { return try metadata.checkExists(resource) }
+        switch resource {
+        case .topic(let name): (request.resourceType, request.resourceName) = (.topic, name)
+        case .group(let name): (request.resourceType, request.resourceName) = (.group, name)
+        case .broker(let id):
+            (request.resourceType, request.resourceName) = (.broker, id.description)
+        case .clusterDefault: request.resourceType = .cluster
+        }
         // Kafka accepts a min.insync.replicas above the ISR size, and its protocol has no force flag. The change loses
         // no records and can be undone.
         request.force = true
@@ -137,150 +255,23 @@ extension KafkaAdmin {
     }
 
     /// Returns the changes that leave a resource with exactly these configs.
+    ///
+    /// A topic keeps the configs that Kafka lacks: they are described as read-only, so tools do not send them back.
     private func replacement(
-        of resource: NamedResource, by configs: [Kafka.AlterConfigs.Request.Resource.Config]
-    ) -> [WireConfigAlteration] {
-        var changes = configs.compactMap { config in
-            config.value.map {
-                WireConfigAlteration(name: resource.ownName(of: config.name), .set, $0)
-            }
+        of named: KafkaConfigResource, by configs: [Kafka.AlterConfigs.Request.Resource.Config]
+    ) throws(Failure) -> [WireConfigAlteration] {
+        guard case .configs(let resource) = named else {
+            throw Failure(.invalidRequest, "use IncrementalAlterConfigs to change loggers")
         }
-        let kept = Set(changes.map(\.name))
-        for name in (metadata.configs[resource.resource]?.keys.sorted() ?? [])
-        where !kept.contains(name) {
-            changes.append(WireConfigAlteration(name: name, .delete))
+        let changes = configs.compactMap { config in
+            config.value.map { WireConfigAlteration(name: config.name, .set, $0) }
         }
-        return changes
-    }
-
-    // MARK: Describing
-
-    private func describe(
-        _ resource: Kafka.DescribeConfigs.Request.Resource,
-        for request: Kafka.DescribeConfigs.Request, of caller: Caller
-    ) async -> Kafka.DescribeConfigs.Response.Result {
-        var result = Kafka.DescribeConfigs.Response.Result(
-            resourceType: resource.resourceType, resourceName: resource.resourceName)
-        do throws(Failure) {
-            let named = try NamedResource(resource.resourceType, resource.resourceName)
-            try services.cluster.authorize(.describeConfigs(topic: named.topic), of: caller)
-            let entries =
-                switch named.resource {
-                case .topic(let name): try await configs(ofTopic: name, for: caller)
-                case .broker(let id): try brokerConfigs(id)
-                case .clusterDefault: clusterConfigs()
-                }
-            let keys = resource.configurationKeys.map { Set($0) }
-            result.configs = entries.filter { keys?.contains($0.name) ?? true }.map {
-                $0.wire(
-                    synonyms: request.includeSynonyms, documentation: request.includeDocumentation)
-            }
-        } catch {
-            (result.error, result.errorMessage) = error.kafkaError
-        }
-        return result
-    }
-
-    func configs(ofTopic name: String, for caller: Caller) async throws(Failure) -> [KafkaConfig] {
-        var request = WireDescribeConfigsRequest()
-        request.resourceType = .topic
-        request.resourceName = name
-        let response: WireDescribeConfigsResponse = try await sendToController(
-            "Admin/DescribeConfigs", request, for: caller)
-        let cluster = metadata.configs[.clusterDefault]
-        return response.entries.map { entry in
-            let fallback: KafkaConfig.Source =
-                cluster?[entry.name] == nil ? .builtIn : .clusterDefault
-            let definition = ConfigDefinition.named(entry.name)
-            let name = definition?.nodeKey ?? entry.name
-            var values = [KafkaConfig.Value(name, entry.defaultValue, fallback)]
-            if entry.source == ConfigEntry.Source.topic.rawValue {
-                values.insert(KafkaConfig.Value(entry.name, entry.value, .topic), at: 0)
-            }
-            return KafkaConfig(
-                name: entry.name, values: values, format: definition?.values,
-                documentation: entry.documentation)
-        }
-    }
-
-    /// Returns all configs of this broker, dynamic and static.
-    private func brokerConfigs(_ id: NodeID) throws(Failure) -> [KafkaConfig] {
-        guard id == configuration.nodeID else {
-            throw Failure(
-                .invalidRequest,
-                "this is broker \(configuration.nodeID); send the request to broker \(id)")
-        }
-        let image = metadata
-        return configuration.settings.map { key, value, origin in
-            let definition = ConfigDefinition.all.first { $0.nodeKey == key.name }
-            let name = definition?.name ?? key.name
-            var values: [KafkaConfig.Value] = []
-            if let own = image.configs[.broker(id)]?[name] {
-                values.append(KafkaConfig.Value(key.name, own, .broker))
-            }
-            if let all = image.configs[.clusterDefault]?[name] {
-                values.append(KafkaConfig.Value(key.name, all, .clusterDefault))
-            }
-            let isOwn = origin != .builtIn
-            values.append(
-                KafkaConfig.Value(
-                    key.name, isOwn || key.hasDefault ? value : nil,
-                    isOwn ? .configuration : .builtIn))
-            return KafkaConfig(
-                name: key.name, values: values, isReadOnly: definition?.scope != .brokers,
-                format: key.values, documentation: key.documentation)
-        }
-    }
-
-    /// Returns the dynamic cluster-wide defaults.
-    private func clusterConfigs() -> [KafkaConfig] {
-        (metadata.configs[.clusterDefault] ?? [:]).sorted { $0.key < $1.key }.map { name, value in
-            let definition = ConfigDefinition.named(name)
-            let known = definition?.nodeKey ?? name
-            return KafkaConfig(
-                name: known, values: [KafkaConfig.Value(known, value, .clusterDefault)],
-                format: definition?.values, documentation: definition?.documentation ?? "")
-        }
-    }
-}
-
-/// A config resource, parsed from Kafka's resource type and name.
-private struct NamedResource {
-    static let topicType: Int8 = 2
-    static let brokerType: Int8 = 4
-
-    let resource: ConfigResource
-    /// The name in the gRPC API; empty for the cluster.
-    let name: String
-
-    init(_ type: Int8, _ name: String) throws(Failure) {
-        self.name = name
-        switch (type, Int32(name)) {
-        case (Self.topicType, _): resource = .topic(name)
-        case (Self.brokerType, let id?): resource = .broker(NodeID(id))
-        case (Self.brokerType, nil) where name.isEmpty: resource = .clusterDefault
-        case (Self.brokerType, nil):
-            throw Failure(.invalidRequest, "'\(name)' is not a broker id")
-        default:
-            throw Failure(.invalidRequest, "only topic and broker resources are supported")
-        }
-    }
-
-    /// `nil` for a broker or the cluster.
-    var topic: String? { if case .topic = resource { name } else { nil } }
-
-    var wireType: WireConfigResourceType {
-        switch resource {
-        case .topic: .topic
-        case .broker: .broker
-        case .clusterDefault: .cluster
-        }
-    }
-
-    /// Returns Millrace's name for a Kafka config name.
-    func ownName(of name: String) -> String {
-        if case .topic = resource { return name }
-        return ConfigDefinition.all.first { $0.nodeKey == name }?.name ?? name
+        var others = Set((metadata.configs[resource] ?? [:]).keys)
+        if case .topic = resource { others.subtract(KafkaConfigView.ownTopicConfigs) }
+        if case .group = resource { others.formUnion(ShareGroupConfig.allCases.map(\.rawValue)) }
+        others.subtract(
+            changes.map { ConfigDefinition.named($0.name, for: resource)?.name ?? $0.name })
+        return changes + others.sorted().map { WireConfigAlteration(name: $0, .delete) }
     }
 }
 
@@ -293,7 +284,7 @@ extension WireConfigAlteration {
     }
 
     fileprivate init(
-        _ config: Kafka.IncrementalAlterConfigs.Request.Resource.Config, of resource: NamedResource
+        _ config: Kafka.IncrementalAlterConfigs.Request.Resource.Config
     ) throws(Failure) {
         guard let operation = Operation(rawValue: Int(config.configOperation)),
             operation == .delete || config.value != nil
@@ -302,6 +293,14 @@ extension WireConfigAlteration {
                 .invalidRequest,
                 "operation \(config.configOperation) on \(config.name) is unknown or has no value")
         }
-        self.init(name: resource.ownName(of: config.name), operation, config.value ?? "")
+        self.init(name: config.name, operation, config.value ?? "")
+    }
+
+    /// Returns the new value of a config that is not a list; `nil` to delete it.
+    fileprivate func scalarValue() throws(Failure) -> String? {
+        guard operation == .set || operation == .delete else {
+            throw Failure(.invalidRequest, "\(name) is not a list; set it or delete it")
+        }
+        return operation == .set ? value : nil
     }
 }

@@ -1,57 +1,55 @@
 import BrokerServices
 import DataProtos
 import Essentials
-import KafkaWire
+import Metadata
 import NIOCore
 import NodeCore
 import Replicas
 import SwiftProtobuf
 
-/// Maps Kafka's group configs to share group settings.
+/// Reads and changes the group configs that a share group's coordinator stores.
 extension KafkaAdmin {
-    static let groupType: Int8 = 32
-
-    func alterShareGroup(
-        _ resource: Kafka.IncrementalAlterConfigs.Request.Resource, validateOnly: Bool,
-        for caller: Caller
-    ) async throws(Failure) {
-        let services = try services.broker()
-        try services.shareGroups.authorize(
-            GroupAccess(.administer, resource.resourceName), of: caller)
-        var request = WireConfigureQueueRequest.with { $0.group = resource.resourceName }
-        for config in resource.configs {
-            // Without a value, the config returns to Kafka's default.
-            let value = config.configOperation == 0 ? config.value : nil
-            switch (config.name, value, Int32(value ?? "")) {
-            case ("share.auto.offset.reset", "earliest", _): request.settings.start = .earliest
-            case ("share.auto.offset.reset", "latest", _), ("share.auto.offset.reset", nil, _):
-                request.settings.start = .latest
-            case ("share.record.lock.duration.ms", nil, _): request.settings.lockMs = 30_000
-            case ("share.record.lock.duration.ms", _, let number?): request.settings.lockMs = number
-            case ("share.delivery.count.limit", nil, _): request.settings.maxDeliveries = 5
-            case ("share.delivery.count.limit", _, let number?):
-                request.settings.maxDeliveries = number
-            case ("share.isolation.level", "read_committed", _): break
-            default:
-                throw Failure(
-                    .invalidConfig,
-                    "the supported group configs are share.auto.offset.reset (earliest or latest), share.record.lock.duration.ms"
-                        + " and share.delivery.count.limit; for more see: millrace group configure --help"
-                )
-            }
+    /// Returns a share group's settings; `nil` if there is no such group.
+    func shareSettings(of group: String, for caller: Caller) async throws(Failure)
+        -> WireQueueSettings?
+    {
+        // Asking the coordinator would create its topic.
+        guard metadata.topic(named: InternalTopics.shareGroupState) != nil else { return nil }
+        let request = WireDescribeQueueRequest.with { $0.group = group }
+        do throws(Failure) {
+            return try await send(
+                request, to: services.broker().shareGroups.describeConfigs, for: caller
+            )
+            .settings
+        } catch {
+            guard error.code == .groupIDNotFound else { throw error }
+            return nil
         }
-        guard !validateOnly else { return }
-        let loop = services.partitions.replicas.shards[0].eventLoop
+    }
+
+    /// Applies the fields that `settings` has, creating the share group if needed.
+    func configureShareGroup(_ group: String, _ settings: WireQueueSettings, for caller: Caller)
+        async throws(Failure)
+    {
+        let request = WireConfigureQueueRequest.with { ($0.group, $0.settings) = (group, settings) }
+        _ = try await send(request, to: services.broker().shareGroups.alterConfigs, for: caller)
+    }
+
+    private func send<Request: Message & Sendable, Response: Message & Sendable>(
+        _ request: Request, to method: ShareGroupService.Method<Request, Response>,
+        for caller: Caller
+    ) async throws(Failure) -> Response {
+        let loop = try services.broker().partitions.replicas.shards[0].eventLoop
         let result = await withCheckedContinuation {
-            (done: CheckedContinuation<Result<WireQueueSettings, Failure>, Never>) in
-            loop.execute { [request] in
-                services.shareGroups.configure(
+            (done: CheckedContinuation<Result<Response, Failure>, Never>) in
+            loop.execute {
+                method(
                     request,
                     ServiceCall(from: caller, on: loop, mayBeForwarded: true) {
                         done.resume(returning: $0)
                     })
             }
         }
-        _ = try result.get()
+        return try result.get()
     }
 }

@@ -10,6 +10,8 @@ struct KafkaConfig {
         case clusterDefault = 3
         case configuration = 4
         case builtIn = 5
+        case logger = 6
+        case group = 8
     }
 
     struct Value {
@@ -51,33 +53,13 @@ struct KafkaConfig {
     /// Kafka's `ConfigType` code.
     private var type: Int8 {
         guard let format else { return 0 }
+        if name == Settings.all.remoteStorage.name { return 1 }
         return switch format {
         case .boolean: 1
         case .oneOf, .text: 2
         case .integer(let range, _): range.upperBound <= Int32.max ? 3 : 5
         case .ratio: 6
-        case .listOf: 7
-        }
-    }
-}
-
-extension KafkaConfig {
-    /// Returns whether an unsupported Kafka config, which tools routinely set, can be ignored without harm to clients.
-    ///
-    /// - Parameter value: `nil` if the config is to be removed.
-    static func isIgnored(_ name: String, _ value: String?) -> Bool {
-        switch name {
-        // Millrace applies the replication throttle to all replicas that are being added.
-        case "leader.replication.throttled.replicas", "follower.replication.throttled.replicas":
-            true
-        case "preallocate", "segment.jitter.ms", "message.downconversion.enable",
-            "message.format.version", "compression.gzip.level", "compression.lz4.level",
-            "compression.zstd.level", "local.retention.ms", "local.retention.bytes":
-            true
-        case "remote.storage.enable": value == nil || value == "false"
-        case "message.timestamp.difference.max.ms": value == nil || value == "\(Int64.max)"
-        case "replica.alter.log.dirs.io.max.bytes.per.second": value == nil
-        default: false
+        case .listOf, .list: 7
         }
     }
 }

@@ -1,6 +1,8 @@
 import BrokerServices
+import Configuration
 import Essentials
 import KafkaWire
+import Metadata
 import NodeCore
 import Storage
 
@@ -47,9 +49,13 @@ struct KafkaReplicaAdmin: Sendable {
                 }
             }
         }
+        let rate =
+            services.metadata.metadata.current.settings(of: .broker(services.metadata.local))
+            .logDirectoryMoveRate ?? 0
         var failures: ArraySlice<Failure?>
         do throws(Failure) {
-            failures = try services.logDirs.start(moves, bytesPerSecond: 0, for: call.caller)[...]
+            failures = try services.logDirs.start(moves, bytesPerSecond: rate, for: call.caller)[
+                ...]
         } catch {
             failures = ArraySlice(repeating: error, count: moves.count)
         }

@@ -36,9 +36,15 @@ struct KafkaGroups: Sendable {
         _ request: Kafka.ConsumerGroupHeartbeat.Request,
         for call: KafkaCall<Kafka.ConsumerGroupHeartbeat>
     ) {
+        let timeouts = groups.timeouts(of: request.groupID)
+        var heartbeat = MemberHeartbeat(request, from: ClientIdentity(call.caller))
+        heartbeat.sessionTimeout = timeouts.session
         groups.heartbeat(
-            MemberHeartbeat(request, from: ClientIdentity(call.caller)),
-            call.forService { call.respond(Kafka.ConsumerGroupHeartbeat.Response($0)) })
+            heartbeat,
+            call.forService {
+                call.respond(
+                    Kafka.ConsumerGroupHeartbeat.Response($0, interval: timeouts.heartbeat))
+            })
     }
 }
 
@@ -95,13 +101,13 @@ extension MemberHeartbeat {
 }
 
 extension Kafka.ConsumerGroupHeartbeat.Response {
-    fileprivate init(_ result: Result<GroupResponse, Failure>) {
+    fileprivate init(_ result: Result<GroupResponse, Failure>, interval: Duration?) {
         switch result {
         case .success(.heartbeat(let heartbeat)):
             self.init(
                 memberID: heartbeat.member, memberEpoch: heartbeat.epoch,
                 heartbeatIntervalMilliseconds: Int32(
-                    clamping: heartbeat.heartbeatInterval.milliseconds),
+                    clamping: (interval ?? heartbeat.heartbeatInterval).milliseconds),
                 assignment: heartbeat.assignment.map { partitions in
                     Assignment(
                         topics: partitions.byTopic.map {

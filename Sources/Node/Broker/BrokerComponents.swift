@@ -253,11 +253,11 @@ final class BrokerComponents: @unchecked Sendable {
 
     /// Registers the broker, starts heartbeats, and starts the replicas once the registration is in the metadata.
     ///
-    /// - Parameter ports: the bound ports by listener name.
-    func register(ports: [String: Int]) async throws {
+    /// - Parameter listeners: the bound listeners by name.
+    func register(listeners: [String: Listener]) async throws {
         var request = RegistrationRequest(
             configuration, clusterID: properties.clusterID, directories: registeredDirectories,
-            ports: ports, previousEpoch: replicas.disks.previousBrokerEpoch)
+            ports: listeners.mapValues(\.port), previousEpoch: replicas.disks.previousBrokerEpoch)
         request.isDirectoryBehind = replicas.disks.isDirectoryBehind
         let registration = try await lifecycle.register(request)
         let epoch = registration.epoch
@@ -269,13 +269,18 @@ final class BrokerComponents: @unchecked Sendable {
             metadata.whenApplied(below: Offset(epoch.rawValue) + 1) { applied.completeWith($0) }
         }
         try await applied.futureResult.get()
+        let connectionLimits = DynamicConnectionLimits(
+            Array(listeners.values), configuration: configuration, logger: logger.of(.connections))
         // Logs that are not in the image are quarantined, so the image must be caught up first.
         try await control.submit {
             [metadata, replicas, coordinators, lifecycle, load, checks, metricsCollector, security]
             in
             metadata.subscribe { image, delta in
                 security.authorizer.update(image.access)
-                if !delta.changedConfigs.isEmpty { metricsCollector.update(image) }
+                if !delta.changedConfigs.isEmpty {
+                    metricsCollector.update(image)
+                    connectionLimits.update(image)
+                }
                 // A newer process with this node id may have taken over.
                 guard lifecycle.isCurrent(in: image) else { return }
                 // First, so that a new coordinator knows the topics.

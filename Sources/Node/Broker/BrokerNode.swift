@@ -85,7 +85,7 @@ package final class BrokerNode: Sendable {
         running.withLock { $0?.listeners = listeners }
         metricsCollector.add(listeners)
         try await control.submit { try components.start() }.get()
-        try await components.register(ports: listeners.all.mapValues(\.port))
+        try await components.register(listeners: listeners.all)
         try await components.lifecycle.waitUntilUnfenced()
     }
 

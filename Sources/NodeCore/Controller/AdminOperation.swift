@@ -11,6 +11,7 @@ package enum AdminOperation: Sendable {
     /// `topic` is `nil` for the configs of brokers and the cluster.
     case describeConfigs(topic: String?)
     case alterConfigs(topic: String?)
+    case describeGroupConfigs(String), alterGroupConfigs(String)
     /// Describes nodes, disks, load, reassignments, users, ACLs, quotas or denials.
     case describeCluster
     /// Reads the metadata or its history, which includes all configs.
@@ -42,6 +43,12 @@ extension Authorizer {
             try require(.describeConfigs, topic.map(AccessResource.topic) ?? .cluster, of: caller)
         case .alterConfigs(let topic):
             try require(.alterConfigs, topic.map(AccessResource.topic) ?? .cluster, of: caller)
+        case .describeGroupConfigs(let group):
+            try require(.describeConfigs, .group(group), of: caller)
+        case .alterGroupConfigs(let group):
+            // Release 0.9.0 required Delete, which the Queues API still does.
+            let mayDelete = mode == .enforce && allows(.delete, .group(group), to: caller)
+            try require(mayDelete ? .delete : .alterConfigs, .group(group), of: caller)
         case .describeMetadata:
             try require(.describe, .cluster, of: caller)
             try require(.describeConfigs, .cluster, of: caller)

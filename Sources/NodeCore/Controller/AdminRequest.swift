@@ -45,13 +45,17 @@ extension WireCreatePartitionsRequest: AdminRequest {
 
 extension WireDescribeConfigsRequest: AdminRequest {
     var adminOperation: AdminOperation {
-        .describeConfigs(topic: resourceType == .topic ? resourceName : nil)
+        resourceType == .group
+            ? .describeGroupConfigs(resourceName)
+            : .describeConfigs(topic: resourceType == .topic ? resourceName : nil)
     }
 }
 
 extension WireAlterConfigsRequest: AdminRequest {
     var adminOperation: AdminOperation {
-        .alterConfigs(topic: resourceType == .topic ? resourceName : nil)
+        resourceType == .group
+            ? .alterGroupConfigs(resourceName)
+            : .alterConfigs(topic: resourceType == .topic ? resourceName : nil)
     }
 }
 

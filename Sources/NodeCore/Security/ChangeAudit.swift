@@ -74,7 +74,9 @@ package struct ChangeAudit {
 
     /// Formats a config entry; the value of an unknown config is hidden, because it may be a secret.
     package static func config(_ name: String, _ value: String?) -> String {
-        let isKnown = ConfigDefinition.named(name) != nil || name.hasPrefix("share.")
+        let isKnown =
+            ConfigDefinition.named(forBroker: name) != nil || name.hasPrefix("share.")
+            || LogLevels.loggers.contains(name)
         return name.truncated + (value.map { isKnown ? "=" + $0 : "=(hidden)" } ?? "")
     }
 }

@@ -28,6 +28,7 @@ package nonisolated enum WireConfigResourceType: SwiftProtobuf.Enum, Swift.CaseI
 
   /// Cluster-wide defaults for all brokers and topics that do not override them.
   case cluster // = 3
+  case group // = 4
   case UNRECOGNIZED(Int)
 
   package init() {
@@ -40,6 +41,7 @@ package nonisolated enum WireConfigResourceType: SwiftProtobuf.Enum, Swift.CaseI
     case 1: self = .topic
     case 2: self = .broker
     case 3: self = .cluster
+    case 4: self = .group
     default: self = .UNRECOGNIZED(rawValue)
     }
   }
@@ -50,6 +52,7 @@ package nonisolated enum WireConfigResourceType: SwiftProtobuf.Enum, Swift.CaseI
     case .topic: return 1
     case .broker: return 2
     case .cluster: return 3
+    case .group: return 4
     case .UNRECOGNIZED(let i): return i
     }
   }
@@ -60,6 +63,7 @@ package nonisolated enum WireConfigResourceType: SwiftProtobuf.Enum, Swift.CaseI
     .topic,
     .broker,
     .cluster,
+    .group,
   ]
 
 }
@@ -1366,7 +1370,7 @@ package nonisolated struct WireAlterConfigsRequest: Sendable {
 
   package var resourceType: WireConfigResourceType = .unspecified
 
-  /// The topic name or broker id; empty for the cluster.
+  /// The topic name, broker id or group id; empty for the cluster.
   package var resourceName: String = String()
 
   package var changes: [WireConfigAlteration] = []
@@ -2385,7 +2389,7 @@ package nonisolated struct WireCleanerProgress: Sendable {
 fileprivate nonisolated let _protobuf_package = "millrace.v1"
 
 nonisolated extension WireConfigResourceType: SwiftProtobuf._ProtoNameProviding {
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0CONFIG_RESOURCE_TYPE_UNSPECIFIED\0\u{1}CONFIG_RESOURCE_TYPE_TOPIC\0\u{1}CONFIG_RESOURCE_TYPE_BROKER\0\u{1}CONFIG_RESOURCE_TYPE_CLUSTER\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0CONFIG_RESOURCE_TYPE_UNSPECIFIED\0\u{1}CONFIG_RESOURCE_TYPE_TOPIC\0\u{1}CONFIG_RESOURCE_TYPE_BROKER\0\u{1}CONFIG_RESOURCE_TYPE_CLUSTER\0\u{1}CONFIG_RESOURCE_TYPE_GROUP\0")
 }
 
 nonisolated extension WireCreateTopicRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {

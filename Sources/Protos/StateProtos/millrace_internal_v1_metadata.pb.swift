@@ -610,7 +610,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
 
     package var resourceKind: WireMetadataRecord.Config.Kind = .unspecified
 
-    /// The topic name, the broker id, or empty for the cluster-wide default.
+    /// The topic name, the broker id, the group id, or empty for the cluster-wide default.
     package var resourceName: String = String()
 
     package var name: String = String()
@@ -632,6 +632,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
       case unspecified // = 0
       case topic // = 1
       case broker // = 2
+      case group // = 3
       case UNRECOGNIZED(Int)
 
       package init() {
@@ -643,6 +644,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
         case 0: self = .unspecified
         case 1: self = .topic
         case 2: self = .broker
+        case 3: self = .group
         default: self = .UNRECOGNIZED(rawValue)
         }
       }
@@ -652,6 +654,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
         case .unspecified: return 0
         case .topic: return 1
         case .broker: return 2
+        case .group: return 3
         case .UNRECOGNIZED(let i): return i
         }
       }
@@ -661,6 +664,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
         .unspecified,
         .topic,
         .broker,
+        .group,
       ]
 
     }
@@ -1583,7 +1587,7 @@ nonisolated extension WireMetadataRecord.Config: SwiftProtobuf.Message, SwiftPro
 }
 
 nonisolated extension WireMetadataRecord.Config.Kind: SwiftProtobuf._ProtoNameProviding {
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0KIND_UNSPECIFIED\0\u{1}TOPIC\0\u{1}BROKER\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0KIND_UNSPECIFIED\0\u{1}TOPIC\0\u{1}BROKER\0\u{1}GROUP\0")
 }
 
 nonisolated extension WireMetadataRecord.NoOp: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {

@@ -4,13 +4,16 @@ import Synchronization
 
 /// Limits the I/O rate of compaction, scrubbing or a replica move, across threads.
 final class IOThrottle: Sendable {
-    private let bytesPerSecond: Int64?
+    private let rate: Mutex<Int64?>
     private let bucket = Mutex(TokenBucket())
     private let stopping = Atomic<Bool>(false)
 
     init(bytesPerSecond: Int64?) {
-        self.bytesPerSecond = bytesPerSecond
+        rate = Mutex(bytesPerSecond)
     }
+
+    /// Changes the limit for later I/O; `nil` for none.
+    func setRate(_ bytesPerSecond: Int64?) { rate.withLock { $0 = bytesPerSecond } }
 
     var isStopping: Bool { stopping.load(ordering: .acquiring) }
 
@@ -21,7 +24,7 @@ final class IOThrottle: Sendable {
 
     /// Reserves `bytes` and returns the time at which the I/O may start.
     private func reserve(_ bytes: Int, now: MonotonicTime) -> MonotonicTime {
-        guard let bytesPerSecond else { return now }
+        guard let bytesPerSecond = rate.withLock({ $0 }) else { return now }
         let time = Duration.nanoseconds(
             Int64((Double(bytes) / Double(bytesPerSecond) * 1e9).rounded()))
         return bucket.withLock { $0.take(time, now: now) }

@@ -1,6 +1,7 @@
 import Configuration
 import Essentials
 import Logging
+import Metadata
 import NIOCore
 import Storage
 import Synchronization
@@ -11,20 +12,20 @@ import Synchronization
 package final class LogCleaner: @unchecked Sendable {
     // Sendable: `timer` and `isStopped` are confined to `controlLoop`; the rest is immutable or locked.
 
-    package struct Options: Sendable {
+    package struct Options: Equatable, Sendable {
         package let isEnabled: Bool
-        let threads: Int
+        var threads: Int
         /// The interval between checks for logs to compact.
         var backoff: Duration
         /// The size of the offset maps, across all threads.
-        let dedupeBufferBytes: Int
+        var dedupeBufferBytes: Int
         /// The limit on reads plus writes; `nil` for none.
-        let maxBytesPerSecond: Int64?
+        var maxBytesPerSecond: Int64?
         /// How long the state of an idle producer is retained.
-        let producerRetention: Duration
+        var producerRetention: Duration
     }
 
-    let options: Options
+    private let currentOptions: Mutex<Options>
     private let shards: [ReplicaShard]
     /// Returns milliseconds since 1970.
     private let wallClock: @Sendable () -> Int64
@@ -51,7 +52,7 @@ package final class LogCleaner: @unchecked Sendable {
         options: Options, shards: [ReplicaShard], controlLoop: any EventLoop, pool: WorkerPool,
         wallClock: @escaping @Sendable () -> Int64, logger: Logger
     ) {
-        self.options = options
+        currentOptions = Mutex(options)
         self.shards = shards
         self.wallClock = wallClock
         self.controlLoop = controlLoop
@@ -59,6 +60,8 @@ package final class LogCleaner: @unchecked Sendable {
         self.pool = pool
         throttle = IOThrottle(bytesPerSecond: options.maxBytesPerSecond)
     }
+
+    var options: Options { currentOptions.withLock { $0 } }
 
     package var status: CleanerStatus { state.withLock { $0.status } }
 
@@ -79,11 +82,22 @@ package final class LogCleaner: @unchecked Sendable {
         }
     }
 
+    /// Applies new options: the rate limit at once, and the others from the next round or log on.
+    func update(_ new: Options) {
+        guard new != options else { return }
+        pool.grow(to: new.threads)
+        currentOptions.withLock { $0 = new }
+        throttle.setRate(new.maxBytesPerSecond)
+        start()
+    }
+
+    /// Starts or restarts the timer.
     func start() {
         guard options.isEnabled else { return }
         let interval = TimeAmount.nanoseconds(options.backoff.nanoseconds)
         controlLoop.execute { [self] in
             guard !isStopped else { return }
+            timer?.cancel()
             timer = controlLoop.scheduleRepeatedTask(initialDelay: interval, delay: interval) {
                 [unowned self] _ in startRound()
             }
@@ -280,5 +294,19 @@ extension LogCleaner.Options {
         dedupeBufferBytes = configuration.cleanerDedupeBufferSize
         maxBytesPerSecond = configuration.cleanerMaxBytesPerSecond
         producerRetention = configuration.producerIDExpiration
+    }
+
+    /// Returns these options with the broker's dynamic configs applied.
+    func overridden(by image: MetadataImage, for broker: NodeID) -> Self {
+        func apply<Value>(_ setting: Setting<Value>, to option: inout Value) {
+            if let value = image.value(of: setting, for: .broker(broker)) { option = value }
+        }
+        var options = self
+        apply(Settings.all.cleanerThreads, to: &options.threads)
+        apply(Settings.all.cleanerBackoff, to: &options.backoff)
+        apply(Settings.all.cleanerDedupeBufferSize, to: &options.dedupeBufferBytes)
+        apply(Settings.all.cleanerMaxBytesPerSecond, to: &options.maxBytesPerSecond)
+        apply(Settings.all.producerIDExpiration, to: &options.producerRetention)
+        return options
     }
 }

@@ -17,8 +17,6 @@ package final class ReplicaEnvironment: Sendable {
     package let workers: RecordWorkers
     /// Returns milliseconds since 1970; may step in either direction.
     package let wallClock: @Sendable () -> Int64
-    /// How long partitions retain the state of an idle producer.
-    let producerExpiration: Duration
     package let limits: StateLimits
     package let logger: Logger
     private let pool: WorkerPool
@@ -27,13 +25,12 @@ package final class ReplicaEnvironment: Sendable {
         nodeID: NodeID, throttles: ReplicationThrottles, fetchers: ReplicaFetchers,
         proposals: AlterPartitionManager,
         reports: ReplicaReporter, memory: MemoryBudget, workers: RecordWorkers,
-        pool: WorkerPool, producerExpiration: Duration, limits: StateLimits,
+        pool: WorkerPool, limits: StateLimits,
         wallClock: @escaping @Sendable () -> Int64, logger: Logger
     ) {
         self.memory = memory
         self.workers = workers
         self.pool = pool
-        self.producerExpiration = producerExpiration
         self.limits = limits
         self.wallClock = wallClock
         self.nodeID = nodeID

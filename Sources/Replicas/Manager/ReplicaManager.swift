@@ -141,7 +141,6 @@ package final class ReplicaManager: @unchecked Sendable {
                 }, logger: logger),
             memory: options.memory,
             workers: pools.records, pool: pools.storage,
-            producerExpiration: options.node.producerIDExpiration,
             limits: StateLimits(options.node, onRefusal: options.onLimitRejection),
             wallClock: options.wallClock, logger: logger)
         for shard in shards { shard.eventLoop.execute { shard.start() } }
@@ -282,6 +281,7 @@ package final class ReplicaManager: @unchecked Sendable {
 
     /// Applies the broker's settings; topic settings go to each replica.
     private func settingsChanged(_ image: MetadataImage, _ work: inout ShardWork) {
+        cleaner.update(options.cleaner.overridden(by: image, for: options.nodeID))
         let new = BrokerSettings(image: image, node: options.node)
         guard new != settings else { return }
         logger.info(
@@ -334,10 +334,10 @@ package final class ReplicaManager: @unchecked Sendable {
                     $0.byName[name].map { Array($0.values) } ?? []
                 }
                 for replica in replicas { partitions.insert(replica.id) }
-            case .broker:
-                break
-            case .clusterDefault:
+            case .clusterDefault, .broker(options.nodeID):
                 partitions.formUnion(image.partitions(on: options.nodeID))
+            case .broker, .group:
+                break
             }
         }
         return partitions

@@ -21,6 +21,7 @@ package final class StateLimits: Sendable {
     let knownProducers = Atomic<Int>(0)
     /// Whether the metadata level allows coordinators to store owners.
     package let storesOwners = Atomic<Bool>(false)
+    private let producerExpirationMilliseconds = Atomic<Int64>(0)
     private let node: NodeConfiguration
 
     init(_ node: NodeConfiguration, onRefusal: @escaping RejectionHandler) {
@@ -51,11 +52,18 @@ package final class StateLimits: Sendable {
                 bytes: bytes, percentPerPrincipal: settings.maxPercentPerPrincipal,
                 restrictsAnonymous: node.authorization == .enforce)
         }
+        producerExpirationMilliseconds.store(
+            settings.producerIDExpiration.milliseconds, ordering: .relaxed)
         groups.update(limit(settings.groupStateMaxBytes))
         shareGroups.update(limit(settings.shareStateMaxBytes))
         transactionalIDs.update(limit(settings.transactionStateMaxBytes))
         openTransactions.update(limit(settings.transactionStateMaxBytes / 2))
         activeProducers.update(limit(settings.producerStateMaxBytes))
+    }
+
+    /// How long partitions retain the state of an idle producer.
+    var producerExpiration: Duration {
+        .milliseconds(producerExpirationMilliseconds.load(ordering: .relaxed))
     }
 
     /// Whether replicas must evict idle producers before they expire.

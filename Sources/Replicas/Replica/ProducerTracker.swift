@@ -69,7 +69,8 @@ package struct ProducerTracker: ReplicaComponent {
 
     func logOpened(_ log: Log) {
         replica.producerState.expiry = ProducerExpiry(
-            expiration: environment.producerExpiration, end: log.logEndOffset, now: shard.now)
+            expiration: environment.limits.producerExpiration, end: log.logEndOffset, now: shard.now
+        )
     }
 
     /// Restarts the idle period, because producers may have been retrying at a dead leader.

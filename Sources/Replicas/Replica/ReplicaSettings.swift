@@ -37,7 +37,7 @@ package struct ReplicaSettings: Equatable, Sendable {
         let compression = topic.compressionType
         self.topic = topic
         var log = LogConfig()
-        log.segmentBytes = topic.segmentBytes
+        log.segmentBytes = topic.internalSegmentBytes ?? topic.segmentBytes
         log.segmentAge = topic.segmentAge
         log.maxIndexBytes = topic.segmentIndexBytes
         log.indexIntervalBytes = topic.indexIntervalBytes
@@ -53,9 +53,14 @@ package struct ReplicaSettings: Equatable, Sendable {
         // "producer" is not a codec, and yields `nil`.
         self.compression =
             compression == "uncompressed" ? Compression.none : Compression(name: compression)
+        func timestampLimit(_ path: KeyPath<Settings, Setting<Int64>>) -> Int64 {
+            let limit = topic[dynamicMember: path]
+            guard limit == Settings.all[keyPath: path].defaultValue else { return limit }
+            return topic.timestampDifferenceMax ?? limit
+        }
         timestamps = TimestampSettings(
-            type: topic.timestampType, beforeMax: topic.timestampBeforeMax,
-            afterMax: topic.timestampAfterMax)
+            type: topic.timestampType, beforeMax: timestampLimit(\.timestampBeforeMax),
+            afterMax: timestampLimit(\.timestampAfterMax))
         retention =
             cleanup.contains(.delete)
             ? RetentionPolicy(maxAge: topic.retention, minBytes: topic.retentionBytes) : nil

@@ -1,6 +1,6 @@
 import NIOCore
 
-/// A fixed number of threads that run blocking jobs in submission order, off the event loops.
+/// Threads that run blocking jobs in submission order, off the event loops.
 ///
 /// The threads start with the first job, so an unused pool costs nothing. They keep the pool alive until it is stopped.
 package final class WorkerPool: @unchecked Sendable {
@@ -8,6 +8,7 @@ package final class WorkerPool: @unchecked Sendable {
     package typealias Job = @Sendable (_ isStopping: Bool) -> Void
 
     private let name: String
+    /// The number of threads that the pool starts with.
     package let threadCount: Int
     private let condition = Condition()
     private var jobs = CircularBuffer<Job>()
@@ -23,6 +24,16 @@ package final class WorkerPool: @unchecked Sendable {
 
     /// Starts the threads now, so that a limit on the number of threads stops the node at startup and not hours later.
     package func start() { run {} }
+
+    /// Adds threads to a started pool until it has at least `threads`.
+    package func grow(to threads: Int) {
+        condition.lock()
+        defer { condition.unlock() }
+        while !isStopping, liveThreads < threads {
+            liveThreads += 1
+            SystemThread.detach(name: name) { self.work() }
+        }
+    }
 
     /// Runs `body` on one of the threads, unless the pool is stopped first.
     package func run(_ body: @escaping @Sendable () -> Void) {
