@@ -67,7 +67,7 @@ package struct KafkaWriter {
     /// The name of a topic that has a list of partitions.
     package mutating func topicName(_ value: String) { string(placeholders.restore(value)) }
 
-    /// Null if the response has too many messages; clients then show their own text for the error code.
+    /// Null if the response has too many error messages; clients then show their own text for the code.
     package mutating func errorMessage(_ value: String?) {
         let isAdmitted = errorMessages.admits(value ?? "")
         nullableString(isAdmitted ? value : nil)

@@ -6,15 +6,15 @@ package struct RetentionPolicy: Sendable, Hashable {
     /// How long records are kept, by their timestamps (`retention.ms`); `nil` for no limit.
     package var maxAge: Duration?
     /// The size below which retention does not shrink the log (`retention.bytes`); `nil` for no limit.
-    package var minBytes: Int64?
+    package var retentionBytes: Int64?
 
-    package init(maxAge: Duration?, minBytes: Int64?) {
+    package init(maxAge: Duration?, retentionBytes: Int64?) {
         self.maxAge = maxAge
-        self.minBytes = minBytes
+        self.retentionBytes = retentionBytes
     }
 
     /// Whether retention is unlimited.
-    package var removesNothing: Bool { maxAge == nil && minBytes == nil }
+    package var removesNothing: Bool { maxAge == nil && retentionBytes == nil }
 }
 
 /// A snapshot of a log's fully committed segments, from which retention works on any thread.
@@ -58,7 +58,7 @@ package struct RetentionSnapshot: Sendable {
     /// expires by its file's modification time, as in Kafka.
     ///
     /// - Parameter now: milliseconds since 1970.
-    package mutating func start(
+    package mutating func logStartOffset(
         by policy: RetentionPolicy, now: Int64
     ) throws(LogError) -> Offset? {
         var obsolete = 0
@@ -75,12 +75,12 @@ package struct RetentionSnapshot: Sendable {
                 guard newest < 0, try !hasRecords(index) else { break }
             }
         }
-        if let minBytes = policy.minBytes {
+        if let retentionBytes = policy.retentionBytes {
             var left = Int64(clamping: byteCount)
             for (index, item) in items.enumerated() {
                 left -= Int64(clamping: item.size)
                 // Keep the segment if removing it would leave less than `retention.bytes`.
-                guard left >= minBytes else { break }
+                guard left >= retentionBytes else { break }
                 obsolete = max(obsolete, index + 1)
             }
         }

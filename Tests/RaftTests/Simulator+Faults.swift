@@ -39,7 +39,7 @@ extension Simulator {
             } else {
                 logEvent("resign \(victim.id)")
                 victim.step(.resign, now: now)
-                carryOut(victim.id)
+                execute(victim.id)
             }
         }
     }

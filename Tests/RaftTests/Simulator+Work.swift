@@ -14,7 +14,7 @@ extension Simulator {
         for replica in leading {
             if replica.propose(count: Int.random(in: 1...3, using: &generator), now: now) {
                 logEvent("proposed to \(replica.id)")
-                carryOut(replica.id)
+                execute(replica.id)
             }
         }
     }
@@ -32,7 +32,7 @@ extension Simulator {
             logEvent("\(change) on \(leader.id)")
             let error = leader.change(change, now: now)
             if let error { logEvent("refused: \(error)") }
-            carryOut(leader.id)
+            execute(leader.id)
         }
     }
 
@@ -70,7 +70,7 @@ extension Simulator {
                 size: Int64.random(in: 1...plan.snapshotSize, using: &generator))
         else { return }
         logEvent("takes a snapshot \(replica.id)")
-        carryOut(replica.id)
+        execute(replica.id)
     }
 
     /// Starts a read or, occasionally, a leadership transfer.
@@ -91,7 +91,7 @@ extension Simulator {
             logEvent("transfer from \(replica.id) to \(target.map { "\($0)" } ?? "any")")
             replica.step(.transfer(to: target, token), now: now)
         }
-        carryOut(replica.id)
+        execute(replica.id)
     }
 
     // MARK: - Healing
@@ -135,7 +135,7 @@ extension Simulator {
         let token = leader.newToken()
         checker.began(token, isRead: true, on: leader)
         leader.step(.read(token), now: now)
-        carryOut(leader.id)
+        execute(leader.id)
     }
 
     /// Requests the voter's new address unless it is in effect; returns a problem, if any.
@@ -143,7 +143,7 @@ extension Simulator {
         guard let leader = leading.first else { return "there is no leader" }
         if leader.disk.votersInForce?[voter.id] == voter { return nil }
         let rejection = leader.change(.update(voter), now: now)
-        carryOut(leader.id)
+        execute(leader.id)
         return "voters do not change: \(rejection.map { "\($0)" } ?? "lost")"
     }
 

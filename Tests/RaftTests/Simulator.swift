@@ -124,7 +124,7 @@ final class Simulator {
                 now = max(now, deadline.time)
                 logEvent("timer \(deadline.id)")
                 replicas[deadline.id]?.step(.timePassed, now: now)
-                carryOut(deadline.id)
+                execute(deadline.id)
             } else if let next = queue.popFirst() {
                 now = max(now, next.time)
                 perform(next)
@@ -157,14 +157,14 @@ final class Simulator {
             guard replicas[id]?.run == run else { return }
             logEvent("persisted \(id)")
             replicas[id]?.completeElectionWrites(now: now)
-            carryOut(id)
+            execute(id)
         case .flush(let id, let end, let truncations, let run):
             if postponed(id, scheduled) { return }
             guard replicas[id]?.run == run else { return }
             flushesInFlight.remove(id)
             logEvent("flushed \(id) \(end)")
             replicas[id]?.completeFlush(end: end, truncations: truncations, run: run, now: now)
-            carryOut(id)
+            execute(id)
         case .snapshotWrite(let id, let run):
             if postponed(id, scheduled) { return }
             guard replicas[id]?.run == run else { return }
@@ -173,7 +173,7 @@ final class Simulator {
             replicas[id]?.completeSnapshotWrite(
                 fails: isFaulty && chance(plan.badFileRate),
                 crashes: isFaulty && chance(plan.badFileRate / 2), now: now)
-            carryOut(id)
+            execute(id)
         case .propose:
             propose()
             schedule(.propose, after: exponential(plan.meanTimeBetweenProposals))
@@ -223,7 +223,7 @@ final class Simulator {
         replica.start(seed: generator.next(), now: now)
         flushesInFlight.remove(id)
         snapshotWritesInFlight.remove(id)
-        carryOut(id)
+        execute(id)
     }
 
     private func arrive(_ packet: Packet) {
@@ -253,11 +253,11 @@ final class Simulator {
             }
         }
         replica.receive(packet, now: now)
-        carryOut(packet.to)
+        execute(packet.to)
     }
 
     /// Sends the replica's messages, schedules its disk work, and checks it.
-    func carryOut(_ id: NodeID) {
+    func execute(_ id: NodeID) {
         guard let replica = replicas[id] else { return }
         for event in replica.takeEvents() { checker.observe(event, of: replica) }
         for packet in replica.takeOutbox() {

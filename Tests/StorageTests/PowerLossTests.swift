@@ -139,9 +139,9 @@ struct LogRun {
         try intervene()
         let policy = RetentionPolicy(
             maxAge: Bool.random(using: &generator) ? .milliseconds(10) : nil,
-            minBytes: Bool.random(using: &generator)
+            retentionBytes: Bool.random(using: &generator)
                 ? Int64.random(in: 0...2_000, using: &generator) : nil)
-        guard let start = try snapshot.start(by: policy, now: Int64(model.counter)),
+        guard let start = try snapshot.logStartOffset(by: policy, now: Int64(model.counter)),
             let start = try log.confirm(start, by: snapshot), start <= log.durableOffset
         else { return }
         #expect(start <= Offset(limit), "seed \(seed)")

@@ -10,7 +10,7 @@ private func retain(
     _ log: Log, _ policy: RetentionPolicy, now: Int64, below limit: Offset? = nil
 ) throws -> Int {
     var snapshot = log.retentionSnapshot(below: limit ?? log.durableOffset)
-    guard let start = try snapshot.start(by: policy, now: now),
+    guard let start = try snapshot.logStartOffset(by: policy, now: now),
         let start = try log.confirm(start, by: snapshot),
         let ticket = try log.prepareStart(start)
     else { return 0 }
@@ -22,11 +22,11 @@ private func retain(
 }
 
 private func byAge(_ milliseconds: Int64) -> RetentionPolicy {
-    RetentionPolicy(maxAge: .milliseconds(milliseconds), minBytes: nil)
+    RetentionPolicy(maxAge: .milliseconds(milliseconds), retentionBytes: nil)
 }
 
 private func bySize(_ bytes: Int64) -> RetentionPolicy {
-    RetentionPolicy(maxAge: nil, minBytes: bytes)
+    RetentionPolicy(maxAge: nil, retentionBytes: bytes)
 }
 
 /// A log in `t-0` with ten segments of one batch each, one for every second.
@@ -137,7 +137,7 @@ struct RetentionTests {
     @Test("The active segment is kept if it has grown since the snapshot")
     func grown() throws {
         var snapshot = log.retentionSnapshot(below: 10)
-        let start = try #require(try snapshot.start(by: byAge(1), now: 1_000_000))
+        let start = try #require(try snapshot.logStartOffset(by: byAge(1), now: 1_000_000))
         #expect(start == 10)
         try log.append(size: 5, timestamp: 1_000_000)
         #expect(try log.confirm(start, by: snapshot) == 10)
@@ -147,7 +147,7 @@ struct RetentionTests {
         try wide.append(timestamp: 1)
         try wide.flush()
         snapshot = wide.retentionSnapshot(below: 1)
-        let end = try #require(try snapshot.start(by: byAge(1), now: 1_000_000))
+        let end = try #require(try snapshot.logStartOffset(by: byAge(1), now: 1_000_000))
         try wide.append(timestamp: 1_000_000)
         #expect(try wide.confirm(end, by: snapshot) == 0)
     }
@@ -165,10 +165,10 @@ struct RetentionTests {
     @Test("Either the age or the size limit removes segments; without limits, nothing does")
     func both() throws {
         let one = Int64(log.byteCount / 10)
-        let policy = RetentionPolicy(maxAge: .milliseconds(5_000), minBytes: one * 8)
+        let policy = RetentionPolicy(maxAge: .milliseconds(5_000), retentionBytes: one * 8)
         #expect(try retain(log, policy, now: 8_500) == 4)
-        #expect(try retain(log, RetentionPolicy(maxAge: nil, minBytes: nil), now: .max) == 0)
-        #expect(RetentionPolicy(maxAge: nil, minBytes: nil).removesNothing)
+        #expect(try retain(log, RetentionPolicy(maxAge: nil, retentionBytes: nil), now: .max) == 0)
+        #expect(RetentionPolicy(maxAge: nil, retentionBytes: nil).removesNothing)
     }
 
     @Test("What is not committed stays")

@@ -31,7 +31,7 @@ extension GroupService {
         findCoordinator(for: GroupAccess(operation, group), search)
     }
 
-    /// Like `serveHere` for several groups; `serve` gets each group's index, and the results keep that order.
+    /// Like `serveLocally` for several groups; `serve` gets each group's index, and the results keep that order.
     package func serveAllLocally<Response>(
         _ operation: GroupOperation, _ groups: [String],
         _ call: ServiceCall<[Result<Response, Failure>]>,

@@ -65,7 +65,7 @@ package struct AdminHandler: Sendable {
         if call.header(ActiveControllerForwarder.header) != nil {
             call.fail(admin.notController())
         } else {
-            forwarder.forward(call, orServe: serveLocally)
+            forwarder.forward(call, serveLocally: serveLocally)
         }
     }
 

@@ -71,12 +71,13 @@ final class LoadReporter: @unchecked Sendable {
         pollCount += 1
         let isComplete = needsFullReport
         let isFullScan = isComplete || pollCount % Self.pollsPerFullScan == 0
-        let shares = replicas.shards.map { [gap = interval / 2] shard in
+        let shardLoads = replicas.shards.map { [gap = interval / 2] shard in
             shard.eventLoop.submit {
-                shard.takeLoads(isComplete: isComplete, ofAll: isFullScan, atLeast: gap)
+                shard.collectLoads(
+                    isComplete: isComplete, includingIdle: isFullScan, minInterval: gap)
             }
         }
-        EventLoopFuture.whenAllSucceed(shares, on: control).whenComplete { [self] result in
+        EventLoopFuture.whenAllSucceed(shardLoads, on: control).whenComplete { [self] result in
             // Fails only when the broker is stopping.
             guard case .success(let loads) = result, timer != nil else { return }
             var partitions = Array(loads.joined())

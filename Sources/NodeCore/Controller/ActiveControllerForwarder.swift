@@ -9,12 +9,12 @@ import Synchronization
 
 /// Forwards gRPC and JSON calls unchanged from any node to the active controller.
 ///
-/// `ActiveControllerCalls` locates it and retries. `@unchecked Sendable`: all state is confined to `eventLoop`.
+/// `ControllerRequestRouter` locates it and retries. `@unchecked Sendable`: all state is confined to `eventLoop`.
 package final class ActiveControllerForwarder: @unchecked Sendable {
     /// Marks a forwarded call, which a standby controller rejects instead of forwarding it again.
     package static let header = "millrace-forwarded"
 
-    private let calls: ActiveControllerCalls
+    private let calls: ControllerRequestRouter
     private let credentials: CallCredentials
     private let logger: Logger
     private var client: RPCClient?
@@ -25,17 +25,17 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
         eventLoop: any EventLoop, credentials: CallCredentials = CallCredentials(), logger: Logger,
         leader: @escaping () -> Endpoint?
     ) {
-        calls = ActiveControllerCalls(eventLoop: eventLoop, logger: logger, leader: leader)
+        calls = ControllerRequestRouter(eventLoop: eventLoop, logger: logger, leader: leader)
         self.credentials = credentials
         self.logger = logger
     }
 
     /// Forwards the call and relays the response; call this on the call's event loop.
     ///
-    /// - Parameter serveHere: runs on the control loop before each attempt. If this node is now the active controller,
+    /// - Parameter serveLocally: runs on the control loop before each attempt. If this node is now the active controller,
     ///   it serves the call and returns `true`.
     package func forward(
-        _ call: ServerCall, orServe serveHere: (@Sendable () -> Bool)? = nil,
+        _ call: ServerCall, serveLocally: (@Sendable () -> Bool)? = nil,
         onSuccess: (@Sendable () -> Void)? = nil
     ) {
         let loop = call.eventLoop
@@ -50,10 +50,10 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
         let isCancelled = Atomic(false)
         call.onCancel = { isCancelled.store(true, ordering: .relaxed) }
         let isDone: @Sendable () -> Bool = {
-            isCancelled.load(ordering: .relaxed) || serveHere?() == true
+            isCancelled.load(ordering: .relaxed) || serveLocally?() == true
         }
         Self.run(on: eventLoop) { [calls] in
-            calls.make(by: deadline, orServe: isDone, send: send) { result in
+            calls.route(by: deadline, serveLocally: isDone, send: send) { result in
                 if case .success = result { onSuccess?() }
                 Self.run(on: loop) {
                     switch result {
@@ -78,7 +78,7 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
         _ path: String, _ request: ByteBuffer, for principal: Principal? = nil, timeout: Duration,
         completion: @escaping @Sendable (Result<ByteBuffer, Failure>) -> Void
     ) {
-        calls.make(
+        calls.route(
             by: eventLoop.now + .nanoseconds(timeout.nanoseconds),
             send: send(path, request, encoding: .protobuf, principal: principal),
             completion: completion)
@@ -108,7 +108,7 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
     private func send(
         _ path: String, _ request: ByteBuffer, encoding: PayloadEncoding,
         trace: TraceContext? = nil, principal: Principal?
-    ) -> ActiveControllerCalls.Send<ByteBuffer> {
+    ) -> ControllerRequestRouter.Send<ByteBuffer> {
         var headers = [(Self.header, "1")]
         if let trace { headers.append((TraceContext.header, trace.text)) }
         if let principal { headers.append(principal.forwardingHeader) }

@@ -174,14 +174,15 @@ package final class ReplicaShard: @unchecked Sendable {
 
     /// Returns the loads that differ significantly from the last report; see `ReplicaTraffic.takeLoad`.
     ///
-    /// - Parameter ofAll: whether to include idle replicas.
-    package func takeLoads(
-        isComplete: Bool, ofAll: Bool, atLeast gap: Duration
+    /// - Parameter includingIdle: whether to include idle replicas.
+    package func collectLoads(
+        isComplete: Bool, includingIdle: Bool, minInterval gap: Duration
     ) -> [LoadReport.Partition] {
         eventLoop.preconditionInEventLoop()
         var loads: [LoadReport.Partition] = []
-        for replica in ofAll ? Array(replicas.values) : busy {
-            guard let load = replica.traffic.takeLoad(isComplete: isComplete, atLeast: gap) else {
+        for replica in includingIdle ? Array(replicas.values) : busy {
+            guard let load = replica.traffic.takeLoad(isComplete: isComplete, minInterval: gap)
+            else {
                 continue
             }
             loads.append(LoadReport.Partition(id: replica.id, load: load))

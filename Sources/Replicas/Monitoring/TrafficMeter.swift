@@ -39,7 +39,7 @@ final class TrafficMeter {
     func isIdle(now: MonotonicTime) -> Bool { now - lastTraffic > Self.idleTimeout }
 
     /// Adds the counts to the averages, unless the last sample is more recent than `gap`.
-    func sample(now: MonotonicTime, atLeast gap: Duration) {
+    func sample(now: MonotonicTime, minInterval gap: Duration) {
         guard now - lastSample >= gap, now > lastSample else { return }
         let seconds = Double((now - lastSample).nanoseconds) / 1e9
         let share = seconds / (Self.window + seconds)

@@ -62,7 +62,8 @@ package struct LogRetention: ReplicaComponent {
         replica.retentionState.isScanning = true
         opened.disk.threads.run {
             var scan = scan
-            let result = Result { () throws(LogError) in try scan.start(by: policy, now: wallClock)
+            let result = Result { () throws(LogError) in
+                try scan.logStartOffset(by: policy, now: wallClock)
             }
             eventLoop.execute { [scan] in scanned(scan, result) }
         }

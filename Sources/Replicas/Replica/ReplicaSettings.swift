@@ -63,7 +63,7 @@ package struct ReplicaSettings: Equatable, Sendable {
             afterMax: timestampLimit(\.timestampAfterMax))
         retention =
             cleanup.contains(.delete)
-            ? RetentionPolicy(maxAge: topic.retention, minBytes: topic.retentionBytes) : nil
+            ? RetentionPolicy(maxAge: topic.retention, retentionBytes: topic.retentionBytes) : nil
         compaction = cleanup.contains(.compact) ? CompactionPolicy(topic) : nil
         allowsUncleanElection = topic.allowsUncleanElection
     }

@@ -41,9 +41,9 @@ package struct ReplicaTraffic: ReplicaComponent {
     }
 
     /// Returns the load, averaged over at least `gap`, if it has changed noticeably or, with `isComplete`, is not zero.
-    func takeLoad(isComplete: Bool, atLeast gap: Duration) -> PartitionLoad? {
+    func takeLoad(isComplete: Bool, minInterval gap: Duration) -> PartitionLoad? {
         let now = shard.now
-        replica.trafficState.meter?.sample(now: now, atLeast: gap)
+        replica.trafficState.meter?.sample(now: now, minInterval: gap)
         if replica.trafficState.meter?.isIdle(now: now) == true { replica.trafficState.meter = nil }
         let rates = replica.trafficState.meter?.rates
         // Until the first sample, the controller keeps what the previous leader reported.

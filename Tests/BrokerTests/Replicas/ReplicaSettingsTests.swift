@@ -85,7 +85,7 @@ struct ReplicaSettingsTests {
         #expect(settings().segmentIndexBytes == 2_000)
         #expect(settings().indexIntervalBytes == 300)
         #expect(settings().fileDeleteDelay == .seconds(7))
-        #expect(settings().retention == RetentionPolicy(maxAge: nil, minBytes: 5_000))
+        #expect(settings().retention == RetentionPolicy(maxAge: nil, retentionBytes: 5_000))
         #expect(
             settings().timestamps
                 == TimestampSettings(type: .append, beforeMax: 10, afterMax: 20))
@@ -100,7 +100,8 @@ struct ReplicaSettingsTests {
         #expect(settings().segmentIndexBytes == 3_000)
         #expect(settings().indexIntervalBytes == 400)
         #expect(settings().fileDeleteDelay == .milliseconds(5))
-        #expect(settings().retention == RetentionPolicy(maxAge: .milliseconds(6), minBytes: nil))
+        #expect(
+            settings().retention == RetentionPolicy(maxAge: .milliseconds(6), retentionBytes: nil))
         #expect(
             settings().timestamps == TimestampSettings(type: .create, beforeMax: 7, afterMax: 8))
         image.configs[.topic("t")]?["cleanup.policy"] = "compact"

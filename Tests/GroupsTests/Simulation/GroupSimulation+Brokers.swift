@@ -65,7 +65,7 @@ extension GroupSimulation {
         let coordination = Coordination(epoch: epoch, groups: groups, end: offsetsLog.end)
         brokers[broker].role = .coordinating(coordination)
         logEvent("broker \(broker) coordinates")
-        carryOut(output, of: coordination, at: broker)
+        execute(output, of: coordination, at: broker)
     }
 
     /// The broker learns that it is no longer the leader.
@@ -102,10 +102,10 @@ extension GroupSimulation {
         let (time, wallClock) = clocks(of: broker)
         logEvent("broker \(broker) receives \(input)")
         let output = coordination.groups.step(input, now: time, wallClock: wallClock)
-        carryOut(output, of: coordination, at: broker)
+        execute(output, of: coordination, at: broker)
     }
 
-    private func carryOut(_ output: GroupOutput, of coordination: Coordination, at broker: Int) {
+    private func execute(_ output: GroupOutput, of coordination: Coordination, at broker: Int) {
         coordination.groups.checkInvariants()
         for record in output.records { logEvent("    \(record)") }
         if !output.records.isEmpty {

@@ -14,16 +14,16 @@ import Raft
 /// - `ended`: final.
 enum QuorumPhase {
     case created
-    case running(Participation)
+    case running(QuorumSession)
     case away(Absence)
     case corrupt(CorruptLog)
-    case stopping(Participation)
+    case stopping(QuorumSession)
     case ended
 
     /// The state while the node is temporarily out of the quorum.
     struct Absence {
         /// Its disk operations must complete before the log is reopened.
-        let previous: Participation
+        let previous: QuorumSession
         /// An observer's state when its disk failed; it keeps naming that leader and returns to it.
         ///
         /// `nil` if the node must rediscover the leader.
@@ -51,8 +51,8 @@ struct LastKnown {
 /// It is discarded as a whole, so that nothing stale reaches the next period.
 ///
 /// `@unchecked Sendable`: all state is touched on the node's event loop only.
-final class Participation: @unchecked Sendable {
-    /// Tags disk completions and responses, so that those of earlier participations are ignored.
+final class QuorumSession: @unchecked Sendable {
+    /// Tags disk completions and responses, so that those of earlier sessions are ignored.
     let number: Int
     var raft: RaftNode
     let log: MetadataLog
@@ -66,7 +66,7 @@ final class Participation: @unchecked Sendable {
     var proposals: [ByteBuffer] = []
     /// Inbound requests that wait for the state machine's response.
     var requests: [RequestToken: PendingRequest] = [:]
-    var waiting = WaitingCallers()
+    var waiting = PendingCallbacks()
     /// The metadata levels supported by each replica that fetches from this leader.
     var levels: [ReplicaKey: ClosedRange<Int32>] = [:]
     /// Whether an update of this voter's address is in flight.
@@ -98,7 +98,7 @@ final class Participation: @unchecked Sendable {
     var isUsingDisk: Bool { !diskWork.isEmpty || snapshots.download.isBeingVerified }
 }
 
-/// The disk operations in progress for one participation, at most one of each kind.
+/// The disk operations in progress for one session, at most one of each kind.
 struct DiskWork: OptionSet {
     let rawValue: UInt8
 

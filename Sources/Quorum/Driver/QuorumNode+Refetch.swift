@@ -8,8 +8,8 @@ import Storage
 /// The state of a controller with a corrupt log or snapshot, while it waits for a leader to refetch from.
 struct CorruptLog {
     let error: QuorumError
-    /// The participation in which the corruption was found; `nil` if it was found at the start.
-    var previous: Participation?
+    /// The session in which the corruption was found; `nil` if it was found at the start.
+    var previous: QuorumSession?
     /// When the log was last found corrupt.
     let since: MonotonicTime
     /// When this controller stopped fetching.
@@ -84,7 +84,7 @@ extension QuorumNode {
     /// Steps down after a replica has requested data that is corrupt on this leader.
     ///
     /// A leader that the quorum needs stays. It has the state in memory, so its next snapshot is valid.
-    func servedCorruptData(_ error: QuorumError, in running: Participation) {
+    func servedCorruptData(_ error: QuorumError, in running: QuorumSession) {
         guard isRunning(running) else { return }
         if running.raft.hasMajorityWithoutLeader(now: now) { return awaitRefetch(after: error) }
         running.snapshots.bytesSinceLast = max(

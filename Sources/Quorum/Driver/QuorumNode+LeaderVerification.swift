@@ -24,7 +24,7 @@ extension QuorumNode {
     /// Fetches the last known committed batch from a leader, before `request` is sent to it.
     func verifyLeader(
         _ leader: NodeID, _ commit: ObservedCommit, before request: RaftRequest, id: RequestID,
-        in running: Participation
+        in running: QuorumSession
     ) {
         let epoch = running.raft.election.epoch
         let fetch = FetchRequest(
@@ -33,7 +33,7 @@ extension QuorumNode {
             highWatermark: nil, maxWait: .zero, isDurable: false)
         sendRequest(
             PeerRequestContext(
-                participation: running.number, peer: leader, destination: leader, id: id,
+                session: running.number, peer: leader, destination: leader, id: id,
                 purpose: .verification(of: commit, epoch: epoch, before: request), maxBytes: 1),
             PeerRequest(
                 .raft(.fetch(fetch)), maxBytes: 1, metadataLevels: options.metadataLevels),
@@ -43,7 +43,7 @@ extension QuorumNode {
     func completeVerification(
         _ commit: ObservedCommit, with result: Result<PeerResponse, Failure>,
         _ context: PeerRequestContext, epoch: LeaderEpoch, before request: RaftRequest,
-        in running: Participation
+        in running: QuorumSession
     ) {
         let leader = context.peer
         // The leader or epoch may have changed in the meantime.
@@ -65,7 +65,7 @@ extension QuorumNode {
     }
 
     /// Handles a response from a leader of an older epoch than this observer's.
-    func handleOlderLeader(_ fetchResponse: FetchResponse, in running: Participation) {
+    func handleOlderLeader(_ fetchResponse: FetchResponse, in running: QuorumSession) {
         guard !options.isController, fetchResponse.outcome == .unknownEpoch,
             let other = fetchResponse.leader,
             running.raft.leader == nil

@@ -53,7 +53,7 @@ extension QuorumNode {
                         "a voter needs a non-negative id and a valid host and port"
                     )))
         }
-        carryOut(
+        execute(
             VoterRequest(
                 change: .add(Voter(id: id, directory: directory, host: host, port: port)),
                 options: options, deadline: deadline, check: check, completion: completion),
@@ -68,7 +68,7 @@ extension QuorumNode {
         deadline: NIODeadline, completion: @escaping (Result<[Voter], QuorumError>) -> Void
     ) {
         eventLoop.preconditionInEventLoop()
-        carryOut(
+        execute(
             VoterRequest(
                 change: .remove(id: id, directory: directory), options: options, deadline: deadline,
                 completion: completion), since: now)
@@ -77,7 +77,7 @@ extension QuorumNode {
     /// Plans a request, appends its next step, and continues when that is committed.
     ///
     /// - Parameter start: only fetches from then on prove that a voter is live.
-    private func carryOut(_ request: VoterRequest, since start: MonotonicTime) {
+    private func execute(_ request: VoterRequest, since start: MonotonicTime) {
         guard let running else { return request.completion(.failure(.stopped)) }
         guard let leading = running.leading else {
             return request.completion(.failure(.notLeader(leader, epoch: epoch)))
@@ -102,7 +102,7 @@ extension QuorumNode {
             let committed =
                 plan.steps.count > 1
                 ? continuation(of: request, with: plan.steps[1]) : request.completion
-            admit(.caller(.changeVoters(step)))
+            trace(.caller(.changeVoters(step)))
             try append(step) { offset in
                 wait(for: offset, leading, request.deadline, committed, in: running)
             }
@@ -129,14 +129,14 @@ extension QuorumNode {
         return { [rest] result in
             guard case .success = result else { return request.completion(result) }
             // The commit is reported while effects are performed, so the next step is deferred.
-            self.eventLoop.assumeIsolated().execute { self.carryOut(rest, since: self.now) }
+            self.eventLoop.assumeIsolated().execute { self.execute(rest, since: self.now) }
         }
     }
 
     /// Schedules a retry after a retriable rejection, or else fails the request.
     private func retry(
         _ request: VoterRequest, after error: VoterChangeError, since start: MonotonicTime,
-        in running: Participation
+        in running: QuorumSession
     ) {
         let (failure, policy) = error.classification(for: request.change)
         // After a long wait the voters have to prove again that they are live.
@@ -145,7 +145,7 @@ extension QuorumNode {
             eventLoop.now + Self.changeRetryBackoff < request.deadline
         else { return request.completion(.failure(failure)) }
         _ = eventLoop.assumeIsolated().scheduleTask(in: Self.changeRetryBackoff) {
-            self.carryOut(request, since: start)
+            self.execute(request, since: start)
         }
     }
 
@@ -163,7 +163,7 @@ extension QuorumNode {
 
     private func wait(
         for offset: Offset, _ epoch: LeaderEpoch, _ deadline: NIODeadline,
-        _ completion: @escaping (Result<[Voter], QuorumError>) -> Void, in running: Participation
+        _ completion: @escaping (Result<[Voter], QuorumError>) -> Void, in running: QuorumSession
     ) {
         let token = newToken()
         let timeout = eventLoop.scheduleTask(deadline: deadline) {
@@ -174,15 +174,15 @@ extension QuorumNode {
                         "the voter change was appended, but is not committed yet; check "
                             + "`millrace quorum status` before retrying")))
         }
-        running.waiting.changes[token] = WaitingCallers.Change(
+        running.waiting.changes[token] = PendingCallbacks.Change(
             offset: offset, epoch: epoch, complete: completion, timeout: timeout)
     }
 
-    func changesCommitted(below end: Offset, in running: Participation) {
+    func changesCommitted(below end: Offset, in running: QuorumSession) {
         endChanges(in: running, .success(voters)) { $0.offset < end }
     }
 
-    func changesInterrupted(_ epoch: LeaderEpoch, in running: Participation) {
+    func changesInterrupted(_ epoch: LeaderEpoch, in running: QuorumSession) {
         let error = QuorumError.unknownOutcome(
             "this controller lost the leadership before it knew whether the change was committed; check "
                 + "`millrace quorum status` before retrying")
@@ -190,13 +190,13 @@ extension QuorumNode {
     }
 
     private func endChanges(
-        in running: Participation, _ result: Result<[Voter], QuorumError>,
-        where isOver: (WaitingCallers.Change) -> Bool
+        in running: QuorumSession, _ result: Result<[Voter], QuorumError>,
+        where isOver: (PendingCallbacks.Change) -> Bool
     ) {
         guard !running.waiting.changes.isEmpty else { return }
         let over = running.waiting.changes.filter { isOver($0.value) }
         for token in over.keys.sorted(by: { $0.rawValue < $1.rawValue }) {
-            // An earlier completion may have ended the participation and failed the remaining callers.
+            // An earlier completion may have ended the session and failed the remaining callers.
             guard let change = running.waiting.changes.removeValue(forKey: token) else { continue }
             change.timeout.cancel()
             change.complete(result)
@@ -220,13 +220,13 @@ extension QuorumNode {
         running.isReportingAddress = true
         sendRequest(
             PeerRequestContext(
-                participation: running.number, peer: leader, destination: leader,
+                session: running.number, peer: leader, destination: leader,
                 id: RequestID(rawValue: 0), purpose: .updateVoter, maxBytes: 0),
             PeerRequest(.updateVoter(voter, epoch: epoch)), in: running)
     }
 
     /// Handles another voter's address update.
-    func takeUpdate(of voter: Voter, in running: Participation) {
+    func handleUpdate(of voter: Voter, in running: QuorumSession) {
         guard var entry = running.raft.voterSet?[voter.id], entry.isSame(as: voter.key),
             PeerAddresses.isUsable(Endpoint(host: voter.host, port: voter.port)),
             entry.host != voter.host || entry.port != voter.port
@@ -236,10 +236,10 @@ extension QuorumNode {
         update(entry, in: running)
     }
 
-    private func update(_ voter: Voter, in running: Participation) {
+    private func update(_ voter: Voter, in running: QuorumSession) {
         guard running.leading != nil else { return }
         let change = VoterChange.update(voter)
-        admit(.caller(.changeVoters(change)))
+        trace(.caller(.changeVoters(change)))
         do throws(VoterChangeError) {
             try append(change)
             logger.info("updated a voter's address", metadata: ["voter": "\(voter)"])
@@ -256,7 +256,7 @@ extension QuorumNode {
 
     /// Records the metadata levels that a fetching replica supports.
     func recordLevels(
-        _ levels: ClosedRange<Int32>, of replica: ReplicaKey, in running: Participation
+        _ levels: ClosedRange<Int32>, of replica: ReplicaKey, in running: QuorumSession
     ) {
         guard case .leader = running.raft.role else { return }
         if running.levels[replica] == nil, running.levels.count >= Self.maxLevels {

@@ -13,7 +13,7 @@ extension QuorumNode {
     /// Appends a chunk to the partial snapshot, and starts verification after the last one.
     func appendSnapshot(
         _ bytes: ByteBuffer, of id: SnapshotID, at position: Int64, isLast: Bool,
-        in running: Participation
+        in running: QuorumSession
     ) {
         do throws(FileError) {
             var partial = try partialSnapshot(id, from: position, in: running)
@@ -36,7 +36,7 @@ extension QuorumNode {
 
     /// Returns the partial file for the chunk at `position`.
     private func partialSnapshot(
-        _ id: SnapshotID, from position: Int64, in running: Participation
+        _ id: SnapshotID, from position: Int64, in running: QuorumSession
     ) throws(FileError) -> PartialSnapshot {
         if case .verifying = running.snapshots.download {
             throw FileError(.write, "a snapshot while another one is verified", code: 16)
@@ -55,7 +55,7 @@ extension QuorumNode {
         return partial
     }
 
-    func discardDownload(_ running: Participation) {
+    func discardDownload(_ running: QuorumSession) {
         switch running.snapshots.download {
         case .none: break
         case .receiving(let partial):
@@ -67,7 +67,7 @@ extension QuorumNode {
     }
 
     /// Syncs and verifies a fetched snapshot, and only then renames it to its final name (R21).
-    private func verify(_ partial: PartialSnapshot, in running: Participation) {
+    private func verify(_ partial: PartialSnapshot, in running: QuorumSession) {
         let id = partial.id
         running.snapshots.download = .verifying(
             id, bytes: Int(partial.position), isWanted: true)
@@ -90,7 +90,7 @@ extension QuorumNode {
     }
 
     func snapshotVerified(
-        _ id: SnapshotID, _ result: Result<VoterSet?, any Error>, _ origin: Participation
+        _ id: SnapshotID, _ result: Result<VoterSet?, any Error>, _ origin: QuorumSession
     ) {
         guard case .verifying(_, let bytes, let isWanted) = origin.snapshots.download else {
             return
@@ -114,7 +114,7 @@ extension QuorumNode {
     }
 
     /// Replaces the log with a snapshot that is on disk.
-    func resetLog(to id: SnapshotID, in running: Participation) throws(LogError) {
+    func resetLog(to id: SnapshotID, in running: QuorumSession) throws(LogError) {
         if let rejectionReason = committedRecords(of: running).rejectionReason(toReplacementBy: id)
         {
             return handleDivergence(rejectionReason)
@@ -130,7 +130,7 @@ extension QuorumNode {
 
     func respondToFetchSnapshot(
         _ token: RequestToken, _ id: SnapshotID, position: Int64, maxBytes: Int,
-        in running: Participation
+        in running: QuorumSession
     ) {
         guard let pending = running.requests.removeValue(forKey: token) else { return }
         var bytes = ByteBuffer()
@@ -162,7 +162,7 @@ extension QuorumNode {
     }
 
     /// Verifies a snapshot that a replica starts to fetch, because the replica would reject a corrupt one forever.
-    private func checkServed(_ id: SnapshotID, in running: Participation) {
+    private func checkServed(_ id: SnapshotID, in running: QuorumSession) {
         guard running.diskWork.insert(.snapshotCheck).inserted else { return }
         let number = running.number
         threads.snapshots.submit { [self] _ in
@@ -178,7 +178,7 @@ extension QuorumNode {
     }
 
     private func open(
-        _ id: SnapshotID, in running: Participation
+        _ id: SnapshotID, in running: QuorumSession
     ) throws(FileError) -> ServedSnapshot {
         if let known = running.snapshots.served.first(where: { $0.id == id }) { return known }
         let file = try fileSystem.open(path(of: id), .readOnly)
@@ -190,8 +190,8 @@ extension QuorumNode {
         return served
     }
 
-    /// Releases the snapshot files of an ended participation.
-    func closeSnapshots(_ last: Participation) {
+    /// Releases the snapshot files of an ended session.
+    func closeSnapshots(_ last: QuorumSession) {
         discardDownload(last)
         last.snapshots.served = []
     }

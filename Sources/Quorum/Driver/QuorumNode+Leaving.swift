@@ -16,8 +16,8 @@ extension QuorumNode {
     /// The state machine is discarded and rebuilt from disk, with retries. A voter does so only if it is certain that
     /// nothing was lost.
     ///
-    /// - Parameter origin: the participation that started the operation.
-    func storageFailed(_ error: LogError, in origin: Participation) {
+    /// - Parameter origin: the session that started the operation.
+    func storageFailed(_ error: LogError, in origin: QuorumSession) {
         let action = MetadataLogFailureAction(error, storageFacts)
         switch phase {
         case .running(let running) where running === origin:
@@ -48,16 +48,16 @@ extension QuorumNode {
     var corruptLogError: QuorumError { .corruptLog(path: metadataFolder, at: deliveredOffset) }
 
     /// Returns the highest known high watermark, including the one from before the last start.
-    func committedOffset(of participation: Participation) -> Offset {
+    func committedOffset(of session: QuorumSession) -> Offset {
         // Avoid the directory's checkpoint, which is locked while it is written.
-        max(deliveredOffset, participation.log.committedOffset)
+        max(deliveredOffset, session.log.committedOffset)
     }
 
-    func committedRecords(of participation: Participation) -> CommittedRecords {
+    func committedRecords(of session: QuorumSession) -> CommittedRecords {
         // A controller that refetches its log has applied more than the log holds, as an observer may have.
         CommittedRecords(
-            end: committedOffset(of: participation),
-            isController: options.isController && participation.raft.lostEnd == nil)
+            end: committedOffset(of: session),
+            isController: options.isController && session.raft.lostEnd == nil)
     }
 
     /// Handles a leader whose log contradicts records known to be committed.
@@ -68,7 +68,7 @@ extension QuorumNode {
     /// Leaves the quorum temporarily.
     ///
     /// - Parameter election: the state that an observer resumes with; `nil` to rediscover the leader.
-    func leave(_ running: Participation, backTo election: ElectionState?) {
+    func leave(_ running: QuorumSession, backTo election: ElectionState?) {
         end(running, .away(QuorumPhase.Absence(previous: running, election: election)))
         if election == nil { listener?.leaderChanged(nil, epoch: lastKnown.epoch) }
         reopen(after: Self.retryDelay)
@@ -89,8 +89,8 @@ extension QuorumNode {
         onFailure?(error)
     }
 
-    /// Ends a participation whose log is unusable.
-    func end(_ running: Participation, _ next: QuorumPhase) {
+    /// Ends a session whose log is unusable.
+    func end(_ running: QuorumSession, _ next: QuorumPhase) {
         lastKnown = LastKnown(running.raft)
         phase = next
         announceResignation(running)
@@ -101,9 +101,9 @@ extension QuorumNode {
         try? running.log.close(clean: false)
     }
 
-    /// Fails all pending requests and callers of a participation.
+    /// Fails all pending requests and callers of a session.
     func finish(
-        _ last: Participation, requests refusal: PendingRequest.Refusal, callers error: QuorumError
+        _ last: QuorumSession, requests refusal: PendingRequest.Refusal, callers error: QuorumError
     ) {
         last.timer?.scheduled.cancel()
         last.timer = nil
@@ -117,13 +117,13 @@ extension QuorumNode {
     }
 
     /// Sends EndQuorumEpoch if this node was the leader.
-    private func announceResignation(_ last: Participation) {
+    private func announceResignation(_ last: QuorumSession) {
         guard case .leader = last.raft.role else { return }
         for effect in last.raft.step(.resign, now: now) {
             switch effect {
             case .send(let request, let peer, let id): send(request, to: peer, id: id, in: last)
             case .respond(let token, let response): sendResponse(token, response, in: last)
-            // All other effects need the disk, or end with this participation.
+            // All other effects need the disk, or end with this session.
             case .persistElectionState, .respondToFetch, .refuse, .appendLeaderChange,
                 .appendProposed, .appendFetched, .appendVoters, .truncateLog, .resetLog,
                 .advanceLogStart, .loadSnapshot, .appendSnapshotChunk, .discardSnapshotDownload,

@@ -15,7 +15,7 @@ extension QuorumNode {
     }
 
     /// Performs effects in order; effects of reentrant steps are queued behind them.
-    func perform(_ new: [RaftEffect], fetched: ByteBuffer?, in running: Participation) {
+    func perform(_ new: [RaftEffect], fetched: ByteBuffer?, in running: QuorumSession) {
         for effect in new { running.effects.append((effect, fetched)) }
         guard !running.isPerforming else { return }
         running.isPerforming = true
@@ -37,7 +37,7 @@ extension QuorumNode {
     }
 
     private func perform(
-        _ effect: RaftEffect, _ fetched: ByteBuffer?, in running: Participation
+        _ effect: RaftEffect, _ fetched: ByteBuffer?, in running: QuorumSession
     ) throws(LogError) {
         switch effect {
         case .persistElectionState(let state, let write):
@@ -115,7 +115,7 @@ extension QuorumNode {
 
     /// Truncates the records from `offset` on, which diverge from the leader's log.
     private func truncateLog(
-        to offset: Offset, in running: Participation
+        to offset: Offset, in running: QuorumSession
     ) throws(LogError) {
         // R10: never truncate committed records, including those committed before the last start.
         if let rejectionReason = committedRecords(of: running).rejectionReason(
@@ -156,13 +156,13 @@ extension QuorumNode {
         reportOwnAddress()
     }
 
-    func stoppedLeading(_ epoch: LeaderEpoch, in running: Participation) {
+    func stoppedLeading(_ epoch: LeaderEpoch, in running: QuorumSession) {
         guard running.leading == epoch else { return }
         running.leading = nil
         listener?.stoppedLeading(epoch: epoch)
     }
 
-    private func armTimer(_ running: Participation) {
+    private func armTimer(_ running: QuorumSession) {
         guard isRunning(running) else { return }
         let deadline = running.raft.nextDeadline
         if let timer = running.timer {

@@ -65,9 +65,9 @@ extension QuorumNode {
                 metadata: ["replica": "\(local)"])
         }
         verification.beginSearch(now: now)
-        participations += 1
-        let running = Participation(
-            number: participations, raft: raft, log: loaded.log,
+        sessionCount += 1
+        let running = QuorumSession(
+            number: sessionCount, raft: raft, log: loaded.log,
             acknowledged: openAcknowledgedEnd(raft),
             snapshots: SnapshotState(newest: loaded.snapshot, now: now))
         phase = .running(running)
@@ -155,7 +155,7 @@ extension QuorumNode {
     }
 
     /// Resets the acknowledged end once the lost records have been refetched.
-    func recovered(_ running: Participation) {
+    func recovered(_ running: QuorumSession) {
         logger.notice("this controller has all committed metadata, and votes")
         let log = running.raft.log
         guard let acknowledged = running.acknowledged, log.durableEnd > 0 else { return }

@@ -40,7 +40,7 @@ package final class QuorumNode: @unchecked Sendable {
     private var timers: [RepeatedTask] = []
     private var lastToken: UInt64 = 0
     /// The number of times that the log was opened.
-    var participations = 0
+    var sessionCount = 0
 
     var addresses: PeerAddresses
     /// The end offset of the last batch or snapshot delivered to the listener.
@@ -77,12 +77,12 @@ package final class QuorumNode: @unchecked Sendable {
         MonotonicTime(nanoseconds: Int64(clamping: eventLoop.now.uptimeNanoseconds))
     }
 
-    /// The current participation; `nil` while the node is out of the quorum.
-    var running: Participation? {
+    /// The current session; `nil` while the node is out of the quorum.
+    var running: QuorumSession? {
         if case .running(let running) = phase { running } else { nil }
     }
 
-    func isRunning(_ participation: Participation) -> Bool { running === participation }
+    func isRunning(_ session: QuorumSession) -> Bool { running === session }
 
     package var epoch: LeaderEpoch { running?.raft.election.epoch ?? .none }
     /// The epoch when the node last left the quorum.

@@ -9,14 +9,14 @@ extension QuorumNode {
     /// The most bytes of the log to read at a time.
     private static let deliveryBytes = 1 << 20
 
-    func deliver(_ delivery: Delivery, in running: Participation) {
+    func deliver(_ delivery: Delivery, in running: QuorumSession) {
         running.deliveries.append(delivery)
         continueDelivering(running)
     }
 
-    private func continueDelivering(_ running: Participation) {
+    private func continueDelivering(_ running: QuorumSession) {
         guard running.deliveries.begin() else { return }
-        // The listener may end the participation from within a callback.
+        // The listener may end the session from within a callback.
         while isRunning(running), let delivery = running.deliveries.next() {
             switch delivery {
             case .batches(let end):
@@ -39,7 +39,7 @@ extension QuorumNode {
     }
 
     private func deliverBatches(
-        below end: Offset, in running: Participation
+        below end: Offset, in running: QuorumSession
     ) throws(LogError) {
         while deliveredOffset < end, isRunning(running) {
             // R23: commit before effect. `end` is a high watermark, so the listener sees only committed batches, each
@@ -65,7 +65,7 @@ extension QuorumNode {
         }
     }
 
-    private func recordCommit(_ batch: CommittedBatch, in running: Participation) {
+    private func recordCommit(_ batch: CommittedBatch, in running: QuorumSession) {
         guard !options.isController else { return }
         let epochBefore = running.raft.log.epoch(before: batch.baseOffset)
         var commit = ObservedCommit(endOffset: batch.nextOffset, epoch: batch.epoch)
@@ -79,7 +79,7 @@ extension QuorumNode {
     // MARK: Loading a snapshot
 
     /// Reads a snapshot on another thread, then installs it in the listener.
-    private func load(_ id: SnapshotID, in running: Participation) {
+    private func load(_ id: SnapshotID, in running: QuorumSession) {
         // The delivered state may already be newer.
         guard id.endOffset > deliveredOffset, let loader = listener?.load(id) else { return }
         running.deliveries.beginLoading(id)
@@ -100,7 +100,7 @@ extension QuorumNode {
 
     func snapshotLoaded(
         _ id: SnapshotID, _ result: Result<@Sendable () -> Void, any Error>,
-        begun: MonotonicTime, _ origin: Participation
+        begun: MonotonicTime, _ origin: QuorumSession
     ) {
         guard isRunning(origin), origin.deliveries.endLoading(id) else { return }
         switch result {
@@ -120,7 +120,7 @@ extension QuorumNode {
         }
     }
 
-    private func loadFailed(_ id: SnapshotID, _ error: any Error, _ running: Participation) {
+    private func loadFailed(_ id: SnapshotID, _ error: any Error, _ running: QuorumSession) {
         let path = path(of: id)
         logger.error(
             "a metadata snapshot can't be loaded",

@@ -5,17 +5,17 @@ package import NIOCore
 
 /// Routes requests to the active controller, whichever node that is.
 ///
-/// While no active controller is known, or the known one denies it, a request is retried until its deadline. It is
+/// While no active controller is known, or the known one responds NOT_CONTROLLER, a request is retried until its deadline. It is
 /// never resent if a controller may have processed it. The caller supplies the transport, so this holds for every
 /// protocol.
 ///
 /// `@unchecked Sendable`: all state is touched on `eventLoop` only.
-package final class ActiveControllerCalls: @unchecked Sendable {
+package final class ControllerRequestRouter: @unchecked Sendable {
     /// Sends a request to a controller, and completes once, on the event loop.
     package typealias Send<Response> =
         @Sendable (
             _ controller: Endpoint, _ timeout: Duration,
-            _ answered: @escaping @Sendable (Result<Response, Failure>) -> Void
+            _ completion: @escaping @Sendable (Result<Response, Failure>) -> Void
         ) -> Void
 
     /// The timeout for callers that set no deadline.
@@ -52,17 +52,17 @@ package final class ActiveControllerCalls: @unchecked Sendable {
     /// Sends a request, with retries.
     ///
     /// - Parameters:
-    ///   - serveHere: called before each attempt. If this node is now the active controller, it serves the request,
+    ///   - serveLocally: called before each attempt. If this node is now the active controller, it serves the request,
     ///     responds and returns `true`.
     ///   - completion: called once on the event loop, unless the request was served here. After a failure that is not
     ///     `isUnprocessed`, the request may have taken effect.
-    package func make<Response: Sendable>(
-        by deadline: NIODeadline, orServe serveHere: (@Sendable () -> Bool)? = nil,
+    package func route<Response: Sendable>(
+        by deadline: NIODeadline, serveLocally: (@Sendable () -> Bool)? = nil,
         send: @escaping Send<Response>,
         completion: @escaping @Sendable (Result<Response, Failure>) -> Void
     ) {
         eventLoop.preconditionInEventLoop()
-        if let serveHere, serveHere() { return }
+        if let serveLocally, serveLocally() { return }
         let left = deadline - eventLoop.now
         guard !isStopped, left > .zero else {
             return completion(
@@ -74,7 +74,8 @@ package final class ActiveControllerCalls: @unchecked Sendable {
         }
         let retry = { @Sendable [self] in
             _ = eventLoop.scheduleTask(in: Self.retryBackoff) {
-                self.make(by: deadline, orServe: serveHere, send: send, completion: completion)
+                self.route(
+                    by: deadline, serveLocally: serveLocally, send: send, completion: completion)
             }
         }
         guard let controller = leader() else { return retry() }

@@ -2,7 +2,7 @@ import Essentials
 import Raft
 import Storage
 
-/// The snapshot state of one participation.
+/// The snapshot state of one session.
 struct SnapshotState {
     /// The newest complete snapshot.
     private(set) var newest: SnapshotID?

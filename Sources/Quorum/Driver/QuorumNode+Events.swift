@@ -8,13 +8,13 @@ extension QuorumNode {
     /// Traces every event of this node, in processing order.
     ///
     /// Proposals and voter changes bypass `handle`, because they return a result synchronously.
-    func admit(_ event: QuorumEvent) {
+    func trace(_ event: QuorumEvent) {
         eventLoop.preconditionInEventLoop()
         logger.trace("quorum event", metadata: ["event": "\(event)"])
     }
 
     func handle(_ event: QuorumEvent) {
-        admit(event)
+        trace(event)
         switch event {
         case .request(let request, let token): take(request, token)
         case .response(let result, let context): take(result, to: context)
@@ -60,40 +60,40 @@ extension QuorumNode {
 
     /// Passes a disk completion from a worker thread to the event loop.
     func report(_ report: DiskReport, for number: Int) {
-        eventLoop.execute { self.handle(.disk(report, participation: number)) }
+        eventLoop.execute { self.handle(.disk(report, session: number)) }
     }
 
     private func take(_ report: DiskReport, _ number: Int) {
-        guard let participation = participation(number) else { return }
+        guard let session = session(number) else { return }
         switch report {
         case .electionWritten(let write, let error):
-            electionWritten(write, error, participation)
+            electionWritten(write, error, session)
         case .flushed(let ticket, let truncations, let error):
-            flushed(ticket, truncations: truncations, error, participation)
+            flushed(ticket, truncations: truncations, error, session)
         case .checkpointWritten(let checkpoint):
-            participation.diskWork.remove(.checkpoint)
-            if let checkpoint, isRunning(participation) {
-                participation.log.completeCheckpoint(checkpoint)
+            session.diskWork.remove(.checkpoint)
+            if let checkpoint, isRunning(session) {
+                session.log.completeCheckpoint(checkpoint)
             }
         case .snapshotTaken(let id, let result, let ticket, let begun):
-            snapshotTaken(id, result, ticket, begun: begun, participation)
+            snapshotTaken(id, result, ticket, begun: begun, session)
         case .snapshotVerified(let id, let result):
-            snapshotVerified(id, result, participation)
+            snapshotVerified(id, result, session)
         case .servedSnapshotChecked(let error):
-            participation.diskWork.remove(.snapshotCheck)
-            if let error, error.requiresRefetch { servedCorruptData(error, in: participation) }
+            session.diskWork.remove(.snapshotCheck)
+            if let error, error.requiresRefetch { servedCorruptData(error, in: session) }
         case .snapshotLoaded(let id, let result, let begun):
-            snapshotLoaded(id, result, begun: begun, participation)
+            snapshotLoaded(id, result, begun: begun, session)
         case .logStartCheckpointed(let ticket, let error):
-            logStartCheckpointed(ticket, error, participation)
+            logStartCheckpointed(ticket, error, session)
         case .segmentsRemoved(let error):
-            segmentsRemoved(error, participation)
+            segmentsRemoved(error, session)
         }
     }
 
-    /// Returns the participation with this number, unless a newer one has started.
-    private func participation(_ number: Int) -> Participation? {
-        let last: Participation?
+    /// Returns the session with this number, unless a newer one has started.
+    private func session(_ number: Int) -> QuorumSession? {
+        let last: QuorumSession?
         switch phase {
         case .running(let running), .stopping(let running): last = running
         case .away(let absence): last = absence.previous

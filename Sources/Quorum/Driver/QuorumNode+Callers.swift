@@ -17,7 +17,7 @@ extension QuorumNode {
     package func propose(
         _ records: [[UInt8]], epoch: LeaderEpoch
     ) throws(QuorumError) -> Offset {
-        admit(.caller(.propose(records: records, epoch: epoch)))
+        trace(.caller(.propose(records: records, epoch: epoch)))
         return try append(records, epoch: epoch)
     }
 
@@ -56,20 +56,20 @@ extension QuorumNode {
         handle(.caller(.read(token)))
     }
 
-    func readConfirmed(_ token: RequestToken, in running: Participation) {
+    func readConfirmed(_ token: RequestToken, in running: QuorumSession) {
         guard let complete = running.waiting.reads.removeValue(forKey: token) else { return }
         running.waiting.confirmedReads.append((highWatermark, complete))
         completeReads(running)
     }
 
-    func readRefused(_ token: RequestToken, in running: Participation) {
+    func readRefused(_ token: RequestToken, in running: QuorumSession) {
         guard let complete = running.waiting.reads.removeValue(forKey: token) else { return }
         let leader = leader == options.local ? nil : leader
         complete(.failure(.notLeader(leader, epoch: epoch)))
     }
 
     /// Completes the confirmed reads whose records have all been delivered.
-    func completeReads(_ running: Participation) {
+    func completeReads(_ running: QuorumSession) {
         let due = running.waiting.confirmedReads.filter { $0.end <= deliveredOffset }
         guard !due.isEmpty else { return }
         running.waiting.confirmedReads.removeAll { $0.end <= deliveredOffset }
@@ -133,13 +133,13 @@ extension QuorumNode {
                         "no other controller became the leader in time; run `millrace quorum status`"
                     )))
         }
-        running.waiting.transfers[token] = WaitingCallers.HandOver(
+        running.waiting.transfers[token] = PendingCallbacks.HandOver(
             epoch: leading, complete: completion, timeout: timeout)
         handle(.caller(.transferLeadership(to: successor, token)))
     }
 
     func transferred(
-        _ token: RequestToken, _ outcome: TransferOutcome, in running: Participation
+        _ token: RequestToken, _ outcome: TransferOutcome, in running: QuorumSession
     ) {
         guard let waiter = running.waiting.transfers.removeValue(forKey: token) else { return }
         let failure: QuorumError
@@ -185,10 +185,10 @@ extension QuorumNode {
 
     // MARK: Failing callers
 
-    /// Fails every caller that still waits on this participation.
-    func failCallers(_ error: QuorumError, of last: Participation) {
+    /// Fails every caller that still waits on this session.
+    func failCallers(_ error: QuorumError, of last: QuorumSession) {
         let all = last.waiting
-        last.waiting = WaitingCallers()
+        last.waiting = PendingCallbacks()
         for change in all.changes.values {
             change.timeout.cancel()
             change.complete(.failure(error))

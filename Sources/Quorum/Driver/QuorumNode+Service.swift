@@ -61,7 +61,7 @@ extension QuorumNode {
             }
             step(.request(content, token: token))
         case .updateVoter(let voter, _):
-            takeUpdate(of: voter, in: running)
+            handleUpdate(of: voter, in: running)
             guard let pending = running.requests.removeValue(forKey: token) else { return }
             let status = EpochResponse(epoch: epoch, leader: leader)
             pending.completion(.success(PeerResponse(.updateVoter(status))))
@@ -71,14 +71,14 @@ extension QuorumNode {
     // MARK: Responses
 
     func sendResponse(
-        _ token: RequestToken, _ response: RaftResponse, in participation: Participation
+        _ token: RequestToken, _ response: RaftResponse, in session: QuorumSession
     ) {
-        guard let pending = participation.requests.removeValue(forKey: token) else { return }
-        respond(to: pending, response, in: participation)
+        guard let pending = session.requests.removeValue(forKey: token) else { return }
+        respond(to: pending, response, in: session)
     }
 
     func respondToFetch(
-        _ token: RequestToken, _ plan: FetchResponsePlan, in running: Participation
+        _ token: RequestToken, _ plan: FetchResponsePlan, in running: QuorumSession
     ) {
         guard let pending = running.requests.removeValue(forKey: token) else { return }
         var bytes = ByteBuffer()
@@ -115,10 +115,10 @@ extension QuorumNode {
     /// Sends a response, with the address of the leader that it names.
     func respond(
         to pending: PendingRequest, _ response: RaftResponse, bytes: ByteBuffer = ByteBuffer(),
-        in participation: Participation
+        in session: QuorumSession
     ) {
         let endpoint = response.leader.flatMap { leader in
-            leader < 0 ? nil : addresses.address(of: leader, in: participation.raft.voterSet)
+            leader < 0 ? nil : addresses.address(of: leader, in: session.raft.voterSet)
         }
         pending.completion(
             .success(PeerResponse(.raft(response), bytes: bytes, leaderEndpoint: endpoint)))

@@ -54,7 +54,7 @@ extension QuorumNode {
     }
 
     private func describe(
-        _ leader: Leader, in running: Participation
+        _ leader: Leader, in running: QuorumSession
     ) -> QuorumDescription.Leading {
         let raft = running.raft
         let now = now
@@ -95,7 +95,7 @@ extension QuorumNode {
             }, directoryMismatches: raft.directoryMismatches(now: now))
     }
 
-    private func bytes(of snapshot: SnapshotID, in running: Participation) -> Int? {
+    private func bytes(of snapshot: SnapshotID, in running: QuorumSession) -> Int? {
         if let known = running.snapshots.newestBytes { return known }
         let size = try? fileSystem.size(of: path(of: snapshot))
         running.snapshots.newestBytes = size ?? nil

@@ -13,8 +13,8 @@ enum QuorumEvent: Sendable {
     case connectionLost(to: NodeID)
     /// The response to a leader probe from this controller, whose log is corrupt.
     case probeResponse(PeerResponse)
-    /// A disk operation of the given participation has completed.
-    case disk(DiskReport, participation: Int)
+    /// A disk operation of the given session has completed.
+    case disk(DiskReport, session: Int)
     /// The write of an observer's commit checkpoint has completed or failed.
     case commitWritten
     case timer(QuorumTimer)
@@ -73,7 +73,7 @@ struct PeerRequestContext: Sendable {
         case updateVoter
     }
 
-    let participation: Int
+    let session: Int
     /// The addressed replica.
     let peer: NodeID
     /// The actual destination, which is a bootstrap server when a voter may have moved.

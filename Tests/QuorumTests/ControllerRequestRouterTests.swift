@@ -8,7 +8,7 @@ import Synchronization
 import Testing
 
 /// Requests to the active controller during a failover.
-struct ActiveControllerCallsTests {
+struct ControllerRequestRouterTests {
     private static let first = Endpoint(host: "first", port: 1)
     private static let second = Endpoint(host: "second", port: 2)
 
@@ -34,24 +34,24 @@ struct ActiveControllerCallsTests {
     private func call(
         _ controllers: Controllers, within time: TimeAmount = .seconds(30),
         after tries: Int = 0, _ change: @escaping @Sendable () -> Void = {},
-        orServe serveHere: (@Sendable () -> Bool)? = nil
+        serveLocally: (@Sendable () -> Bool)? = nil
     ) async throws -> Result<String, Failure>? {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
-        let calls = ActiveControllerCalls(
+        let calls = ControllerRequestRouter(
             eventLoop: loop, logger: Logger(label: "calls") { _ in SwiftLogNoOpLogHandler() }
         ) { controllers.state.withLock { $0.leader } }
         let lookups = Mutex(0)
         return await withCheckedContinuation { continuation in
             loop.execute {
-                calls.make(
+                calls.route(
                     by: loop.now + time,
-                    orServe: {
+                    serveLocally: {
                         let count = lookups.withLock { count in
                             count += 1
                             return count
                         }
                         if count == tries + 1 { change() }
-                        guard let serveHere, serveHere() else { return false }
+                        guard let serveLocally, serveLocally() else { return false }
                         continuation.resume(returning: nil)
                         return true
                     },
@@ -113,7 +113,7 @@ struct ActiveControllerCallsTests {
         let isActive = Mutex(false)
         let result = try await call(
             controllers, after: 1, { isActive.withLock { $0 = true } },
-            orServe: { isActive.withLock { $0 } })
+            serveLocally: { isActive.withLock { $0 } })
         #expect(result == nil)
         #expect(controllers.state.withLock { $0.contacted } == [])
     }

@@ -18,13 +18,13 @@ extension QuorumNode {
 
     /// Sends a request of the state machine.
     func send(
-        _ request: RaftRequest, to peer: NodeID, id: RequestID, in participation: Participation
+        _ request: RaftRequest, to peer: NodeID, id: RequestID, in session: QuorumSession
     ) {
         // Before following a leader, verify that it has the records known to be committed.
-        if peer == participation.raft.leader, !isVerified(peer),
+        if peer == session.raft.leader, !isVerified(peer),
             let commit = commit.known
         {
-            return verifyLeader(peer, commit, before: request, id: id, in: participation)
+            return verifyLeader(peer, commit, before: request, id: id, in: session)
         }
         var wire = PeerRequest(.raft(request))
         var destination = peer
@@ -39,28 +39,28 @@ extension QuorumNode {
         }
         sendRequest(
             PeerRequestContext(
-                participation: participation.number, peer: peer, destination: destination, id: id,
-                purpose: .raft(request), maxBytes: wire.maxBytes), wire, in: participation)
+                session: session.number, peer: peer, destination: destination, id: id,
+                purpose: .raft(request), maxBytes: wire.maxBytes), wire, in: session)
     }
 
     func sendRequest(
-        _ context: PeerRequestContext, _ request: PeerRequest, in participation: Participation
+        _ context: PeerRequestContext, _ request: PeerRequest, in session: QuorumSession
     ) {
-        let set = participation.raft.voterSet
+        let set = session.raft.voterSet
         guard let address = addresses.address(of: context.destination, in: set) else {
             return eventLoop.execute { self.handle(.addressUnknown(context)) }
         }
         peers.sendRequest(
             context.destination, at: address, request,
-            timeout: participation.raft.config.requestTimeout
+            timeout: session.raft.config.requestTimeout
         ) { [weak self] result in self?.handle(.response(result, to: context)) }
     }
 
     // MARK: Responses
 
     func take(_ result: Result<PeerResponse, Failure>, to context: PeerRequestContext) {
-        // Request ids restart with each participation.
-        guard let running, running.number == context.participation else { return }
+        // Request ids restart with each session.
+        guard let running, running.number == context.session else { return }
         switch context.purpose {
         case .raft(let request):
             do throws(Failure) {
@@ -83,7 +83,7 @@ extension QuorumNode {
 
     private func take(
         _ response: PeerResponse, to context: PeerRequestContext, _ request: RaftRequest,
-        in running: Participation
+        in running: QuorumSession
     ) throws(Failure) {
         let raftResponse = try decodeResponse(response, context)
         addresses.recordContact(with: context.destination, at: now)
@@ -139,7 +139,7 @@ extension QuorumNode {
 
     private func failed(
         _ context: PeerRequestContext, _ request: RaftRequest, _ error: Failure,
-        in running: Participation
+        in running: QuorumSession
     ) {
         logger.debug(
             "quorum request failed",
@@ -166,7 +166,7 @@ extension QuorumNode {
 
     /// Handles a request that could not be sent.
     func failed(_ context: PeerRequestContext) {
-        guard let running, running.number == context.participation else { return }
+        guard let running, running.number == context.session else { return }
         switch context.purpose {
         case .raft, .verification: step(.requestFailed(context.id))
         case .updateVoter: running.isReportingAddress = false

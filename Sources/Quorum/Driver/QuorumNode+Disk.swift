@@ -12,7 +12,7 @@ extension QuorumNode {
     // MARK: The election state
 
     /// Writes the newest election state, one write at a time.
-    func writeElection(_ running: Participation) {
+    func writeElection(_ running: QuorumSession) {
         guard isRunning(running), !running.diskWork.contains(.election),
             let (state, write) = running.unwrittenElection
         else { return }
@@ -30,7 +30,7 @@ extension QuorumNode {
         }
     }
 
-    func electionWritten(_ write: UInt64, _ error: LogError?, _ origin: Participation) {
+    func electionWritten(_ write: UInt64, _ error: LogError?, _ origin: QuorumSession) {
         origin.diskWork.remove(.election)
         if let error { return storageFailed(error, in: origin) }
         guard isRunning(origin) else { return }
@@ -41,7 +41,7 @@ extension QuorumNode {
     // MARK: The log
 
     /// Flushes the appended records, unless a flush is in progress.
-    func flushIfNeeded(_ running: Participation) {
+    func flushIfNeeded(_ running: QuorumSession) {
         // The quorum does not rely on an observer's log.
         guard options.isController, isRunning(running), !running.diskWork.contains(.flush),
             let ticket = running.log.prepareFlush()
@@ -72,7 +72,7 @@ extension QuorumNode {
     }
 
     func flushed(
-        _ ticket: FlushTicket, truncations: Int, _ error: LogError?, _ origin: Participation
+        _ ticket: FlushTicket, truncations: Int, _ error: LogError?, _ origin: QuorumSession
     ) {
         origin.diskWork.remove(.flush)
         if let error { return storageFailed(error, in: origin) }

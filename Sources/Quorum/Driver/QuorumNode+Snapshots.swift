@@ -34,7 +34,7 @@ extension QuorumNode {
         take(source, in: running)
     }
 
-    private func take(_ source: QuorumSnapshotSource, in running: Participation) {
+    private func take(_ source: QuorumSnapshotSource, in running: QuorumSession) {
         let id = SnapshotID(
             endOffset: source.endOffset, epoch: running.raft.log.epoch(before: source.endOffset))
         let voters = running.raft.voters.set(before: id.endOffset)
@@ -65,7 +65,7 @@ extension QuorumNode {
 
     func snapshotTaken(
         _ id: SnapshotID, _ result: Result<Int, any Error>, _ ticket: FlushTicket?,
-        begun: MonotonicTime, _ origin: Participation
+        begun: MonotonicTime, _ origin: QuorumSession
     ) {
         origin.diskWork.remove(.snapshot)
         guard isRunning(origin) else { return }
@@ -102,7 +102,7 @@ extension QuorumNode {
     /// Advances the log start offset to the older of the two newest snapshots, once the log is durable there.
     ///
     /// The event loop never blocks: the new start is checkpointed, then applied, and then the segments are deleted.
-    func advanceLogStart(_ running: Participation) {
+    func advanceLogStart(_ running: QuorumSession) {
         guard isRunning(running), !running.diskWork.contains(.logStart),
             let start = running.snapshots.logStart, running.log.durableOffset >= start
         else { return }
@@ -127,7 +127,7 @@ extension QuorumNode {
         }
     }
 
-    func logStartCheckpointed(_ ticket: LogStartTicket, _ error: LogError?, _ origin: Participation)
+    func logStartCheckpointed(_ ticket: LogStartTicket, _ error: LogError?, _ origin: QuorumSession)
     {
         origin.diskWork.remove(.logStart)
         if let error { return storageFailed(error, in: origin) }
@@ -142,7 +142,7 @@ extension QuorumNode {
         advanceLogStart(origin)
     }
 
-    private func remove(_ retired: RetiredSegments, in running: Participation) {
+    private func remove(_ retired: RetiredSegments, in running: QuorumSession) {
         running.diskWork.insert(.logStart)
         let number = running.number
         threads.snapshots.submit { [self] _ in
@@ -156,14 +156,14 @@ extension QuorumNode {
         }
     }
 
-    func segmentsRemoved(_ error: LogError?, _ origin: Participation) {
+    func segmentsRemoved(_ error: LogError?, _ origin: QuorumSession) {
         origin.diskWork.remove(.logStart)
         if let error { return storageFailed(error, in: origin) }
         advanceLogStart(origin)
     }
 
     /// Deletes the snapshots that end below the log start offset.
-    func removeObsoleteSnapshots(_ running: Participation) {
+    func removeObsoleteSnapshots(_ running: QuorumSession) {
         let start = running.log.startOffset
         guard start > 0 else { return }
         running.snapshots.served.removeAll { $0.id.endOffset < start }

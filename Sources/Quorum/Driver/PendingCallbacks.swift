@@ -3,7 +3,7 @@ import NIOCore
 import Raft
 
 /// The local callers that wait for a leader operation.
-struct WaitingCallers {
+struct PendingCallbacks {
     struct Change {
         let offset: Offset
         let epoch: LeaderEpoch
