@@ -36,7 +36,7 @@ extension ControllerState {
             guard !lacking.isEmpty else { continue }
             let advice =
                 if lacking.contains(where: { $0.isPinned && !$0.isBeingReassigned }) {
-                    "run `millrace partition reassign \(topic.name) --release`, or lower "
+                    "run `millrace partition reassign \(topic.name) --unpin`, or lower "
                         + "offsets.topic.replication.factor"
                 } else if lacking.contains(where: \.isBeingReassigned) {
                     "they are being added, see `millrace partition reassign --status`"

@@ -70,7 +70,7 @@ import Testing
         try reassignAll(to: [1, 2], .keep)
         try add()
         #expect(replicaCounts == [2])
-        #expect(test.problems.first?.contains("--release") == true)
+        #expect(test.problems.first?.contains("--unpin") == true)
         try reassignAll(to: [], .release)
         try add()
         #expect(replicaCounts == [3])

@@ -87,7 +87,7 @@ import Testing
     @Test func theErrorNamesADirectoryThatCannotBeCreated() {
         #expect(
             throws: MetaPropertiesError.failed(
-                path: "/dev/null/x", doing: "make the directory", code: ENOTDIR)
+                path: "/dev/null/x", doing: "create the directory", code: ENOTDIR)
         ) { try properties.write(to: "/dev/null/x") }
     }
 }

@@ -17,12 +17,12 @@ struct PartitionReassignCommand: AsyncParsableCommand {
             Use --throttle to set a fixed rate instead.
 
             --to and --plan pin their partitions: the automatic balancer and --rebalance do not move them until you \
-            run --release. Pinning requires millrace.metadata.version 7; see `millrace cluster features`.
+            run --unpin. Pinning requires millrace.metadata.version 7; see `millrace cluster features`.
 
               millrace partition reassign orders:0-3 --to 4,5,6
               millrace partition reassign --drain 2 --throttle 50MB
               millrace partition reassign orders --replication-factor 3
-              millrace partition reassign orders --release
+              millrace partition reassign orders --unpin
             """)
 
     @Argument(help: TopicSelection.help)
@@ -61,7 +61,7 @@ struct PartitionReassignCommand: AsyncParsableCommand {
 
     @Flag(
         help: "Unpin the given partitions, or all partitions, so that the balancer may move them.")
-    var release = false
+    var unpin = false
 
     @OptionGroup var dryRunOptions: DryRunOptions
 
@@ -81,23 +81,23 @@ struct PartitionReassignCommand: AsyncParsableCommand {
     func validate() throws {
         let actions = [
             to != nil, plan != nil, !drain.isEmpty, replicationFactor != nil, rebalance, status,
-            cancel, release,
+            cancel, unpin,
         ]
         guard actions.count(where: { $0 }) == 1 else {
             throw ValidationError(
                 "Specify exactly one of --to, --plan, --drain, --replication-factor, --rebalance,"
-                    + " --status, --cancel and --release.")
+                    + " --status, --cancel and --unpin.")
         }
-        if throttle != nil, status || cancel || release {
+        if throttle != nil, status || cancel || unpin {
             throw ValidationError(
-                "--throttle can't be used with --status, --cancel or --release.")
+                "--throttle can't be used with --status, --cancel or --unpin.")
         }
         if to != nil, partitions.isEmpty {
             throw ValidationError("--to requires partitions, for example: orders:0-3 --to 4,5,6")
         }
         if plan != nil || !drain.isEmpty || rebalance, !partitions.isEmpty {
             throw ValidationError(
-                "Partitions can be specified only with --to, --status, --cancel and --release, and topics"
+                "Partitions can be specified only with --to, --status, --cancel and --unpin, and topics"
                     + " also with --replication-factor.")
         }
         if let to, Self.brokers(in: to) == nil {
@@ -125,7 +125,7 @@ struct PartitionReassignCommand: AsyncParsableCommand {
             let admin = Admin(client: client)
             if status { return try await showStatus(admin) }
             if cancel { return try await cancelReassignments(admin) }
-            if release { return try await unpin(admin) }
+            if unpin { return try await unpinPartitions(admin) }
             var plan = try await makePlan(admin)
             if !dryRunOptions.dryRun {
                 try PartitionError.throwIfAny(try await admin.reassignPartitions(plan.unchanged))
@@ -322,7 +322,7 @@ struct PartitionReassignCommand: AsyncParsableCommand {
         try PartitionError.throwIfAny(failures)
     }
 
-    private func unpin(_ admin: Admin) async throws {
+    private func unpinPartitions(_ admin: Admin) async throws {
         // This fails for a topic or partition that does not exist.
         for selection in partitions { _ = try await selection.resolve(by: admin) }
         let names = try await admin.listTopics().flatMap { topic in
@@ -331,18 +331,18 @@ struct PartitionReassignCommand: AsyncParsableCommand {
             }
         }.filter(isSelected)
         let rejections = dryRunOptions.dryRun ? [] : try await admin.unpinPartitions(names)
-        let released = Set(names).subtracting(rejections.map(\.partition)).sorted()
-        let verb = dryRunOptions.dryRun ? "Would release" : "Released"
+        let unpinned = Set(names).subtracting(rejections.map(\.partition)).sorted()
+        let verb = dryRunOptions.dryRun ? "Would unpin" : "Unpinned"
         printResult(
             output.output,
             json: .object([
-                ("released", .array(released.map { .string("\($0)") })),
+                ("unpinned", .array(unpinned.map { .string("\($0)") })),
                 ("rejected", .array(rejections.map(\.json))),
             ]),
             text: [
                 names.isEmpty
                     ? "No matching partitions are pinned."
-                    : "\(verb) \(counted(released.count, "partition")): \(released.summary)"
+                    : "\(verb) \(counted(unpinned.count, "partition")): \(unpinned.summary)"
             ])
         try PartitionError.throwIfAny(rejections)
     }

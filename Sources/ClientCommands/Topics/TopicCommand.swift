@@ -214,7 +214,7 @@ struct TopicDescribeCommand: AsyncParsableCommand {
         if !pinned.isEmpty {
             notes.append(
                 "Pinned partitions: \(idList(pinned)). The balancer will not move them until you run `millrace"
-                    + " partition reassign \(name) --release`.")
+                    + " partition reassign \(name) --unpin`.")
         }
         printResult(
             output.output,

@@ -280,7 +280,7 @@ extension ControllerState {
         guard pinned > 0 else { return sentence }
         return
             "\(sentence) \(pinned) partition\(pinned == 1 ? " is" : "s are") pinned and will not move "
-            + "until `millrace partition reassign --release`."
+            + "until `millrace partition reassign --unpin`."
     }
 
     /// Returns why no moves may start now, as a sentence; `nil` if they may.

@@ -171,7 +171,7 @@ final class BrokerMonitor: Monitor {
 
     private func addDirectories(to samples: inout MetricSamples) async {
         let known = try? await replicas.controlLoop.submit { [load] in
-            (rooms: load.diskSpace, forecasts: load.forecasts)
+            (diskSpace: load.diskSpace, forecasts: load.forecasts)
         }.get()
         for directory in replicas.disks.unusable {
             samples.add(NodeMetrics.directoryState, 0, [("path", directory.path)])
@@ -181,7 +181,7 @@ final class BrokerMonitor: Monitor {
             samples.add(
                 NodeMetrics.directoryState, disk.hasFailed || disk.isFull ? 0 : 1, labels)
             samples.add(NodeMetrics.flushTime, disk.flusher.syncTimes, labels)
-            guard let space = known?.rooms[disk.directory.path] else { continue }
+            guard let space = known?.diskSpace[disk.directory.path] else { continue }
             samples.add(NodeMetrics.directorySize, space.total, labels)
             samples.add(NodeMetrics.directoryFree, space.free, labels)
             let forecast = known?.forecasts[disk.directory.path]?.timeUntilFull

@@ -24,7 +24,7 @@ package struct RaftService: Sendable {
     package typealias Receiver =
         @Sendable (
             _ request: PeerRequest, _ clusterID: String,
-            _ answer: @escaping @Sendable (Result<PeerResponse, Failure>) -> Void
+            _ respond: @escaping @Sendable (Result<PeerResponse, Failure>) -> Void
         ) -> Void
 
     private let receive: Receiver

@@ -84,8 +84,8 @@ package nonisolated struct WireRegisterBrokerRequest: Sendable {
 /// The broker leaves every ISR. Among the eligible leader replicas it keeps its place
 /// - where the flush policy is `commit`: everything that was ever committed is on its stable storage;
 /// - with another policy, if it stopped cleanly. That proof does not hold for a replica that was marked offline
-///   when the broker stopped; like one whose broker stopped without proof, it remains eligible only if nobody
-///   else is.
+///   when the broker stopped; like one whose broker stopped without proof, it remains eligible only if no other replica
+///   is.
 /// A directory that is offline is not lost. One that is lost changes nothing here: the
 /// broker reports the replicas whose logs were lost with it.
 package nonisolated struct WireRegisterBrokerResponse: Sendable {
@@ -316,7 +316,7 @@ package nonisolated struct WireAlterPartitionResponse: Sendable {
 /// What was reported holds until the broker reports otherwise or registers anew. Whenever the metadata
 /// contradict what it knows, a broker reports once more:
 /// - a replica that can't be used is not among the partition's offline replicas, or leads, or is in the ISR;
-/// - a damaged one is still in the ELR while another replica leads. It is kept there for as long as no other
+/// - a corrupt one is still in the ELR while another replica leads. It is kept there for as long as no other
 ///   live replica is in the ISR or the ELR.
 package nonisolated struct WireReportReplicasRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the

@@ -90,9 +90,9 @@ extension GroupsHandler {
     /// Returns a subrequest of `call`, which may be forwarded even if `call` itself was.
     ///
     /// It runs as this node, because `call` is already authorized.
-    func part<Answer>(
-        of call: ServerCall, completion: @escaping (Result<Answer, Failure>) -> Void
-    ) -> ServiceCall<Answer> {
+    func part<Output>(
+        of call: ServerCall, completion: @escaping (Result<Output, Failure>) -> Void
+    ) -> ServiceCall<Output> {
         ServiceCall(
             from: call.caller.authenticated(as: .node, by: .node), on: call.eventLoop,
             deadline: call.deadline, mayBeForwarded: true,

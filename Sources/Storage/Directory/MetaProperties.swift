@@ -287,7 +287,7 @@ private func makeDirectory(_ path: String) throws(MetaPropertiesError) {
         return try makeDirectory(path)
     default: break
     }
-    throw .failed(path: path, doing: "make the directory", code: code)
+    throw .failed(path: path, doing: "create the directory", code: code)
 }
 
 private func parent(of path: String) -> String {

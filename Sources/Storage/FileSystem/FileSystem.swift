@@ -139,7 +139,7 @@ package struct FileError: Error, Hashable, Sendable {
     package enum Operation: String {
         case open, create, read, list, write, truncate, rename, remove, sync
         case stat
-        case createDirectory = "make the directory"
+        case createDirectory = "create the directory"
         case syncFileSystem = "sync file system"
     }
 

@@ -94,9 +94,9 @@ final class Segment {
     /// Returns the state that a reader on another thread needs.
     ///
     /// - Parameter start: the start location; `nil` to use the index.
-    func part<Answer>(
-        for search: some LogSearch<Answer>, start: BatchLocation?
-    ) -> ColdRead<Answer>.Part {
+    func part<Output>(
+        for search: some LogSearch<Output>, start: BatchLocation?
+    ) -> ColdRead<Output>.Part {
         ColdRead.Part(
             identity: identity, baseOffset: baseOffset, directory: directory, size: size,
             interval: interval, file: file, start: start ?? index.map { search.start(in: $0) },
@@ -109,7 +109,7 @@ final class Segment {
     }
 
     /// Adopts the file and index that a reader on another thread has loaded, if they are still valid.
-    func adopt<Answer>(_ part: ColdRead<Answer>.Part) {
+    func adopt<Output>(_ part: ColdRead<Output>.Part) {
         guard part.identity === identity, part.size == size else { return }
         if file == nil { file = part.file }
         if maxTimestamp == nil { cachedMaxTimestamp = part.maxTimestamp }

@@ -82,7 +82,7 @@ extension ClusterTests {
             }
             try await awaitPinned("0,1,2")
             try await eventually(within: .seconds(60), "partition 2 is released") {
-                try await cluster.millrace("partition", "reassign", "t:2", "--release")
+                try await cluster.millrace("partition", "reassign", "t:2", "--unpin")
                     .contains("No matching partitions are pinned")
             }
             try await awaitPinned("0,1")
