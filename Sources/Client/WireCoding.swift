@@ -34,7 +34,7 @@ struct FetchResponseView: Sendable {
     var logStartOffset: Offset?
     var leaderEpoch: LeaderEpoch?
     /// Whether the broker has lost contact with the active controller.
-    var isStale = false
+    var isIsolated = false
     /// The preferred read replica, which is returned instead of records.
     var preferredReplica: NodeID?
     var batches = ByteBuffer()
@@ -57,7 +57,7 @@ struct FetchResponseView: Sendable {
             case (6, .bytes(let bytes)):
                 Self.add(bytes, to: &aborted)
             case (8, .varint(let value)):
-                isStale = value > 0
+                isIsolated = value > 0
             case (9, .varint(let value)):
                 preferredReplica = NodeID(Int32(truncatingIfNeeded: Int64(bitPattern: value)))
             case (15, .bytes(let bytes)):

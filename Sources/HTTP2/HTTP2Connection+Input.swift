@@ -88,7 +88,7 @@ extension HTTP2Connection {
             isIntact = self.handle(UnsafeRawBufferPointer(rebasing: bytes[handled..<end]))
             handled = end
             newStream = 0
-            if headerBlock.isExcessive {
+            if headerBlock.exceedsHardLimit {
                 refuse(.enhanceYourCalm, "a header list is far above the size limit")
             }
         }

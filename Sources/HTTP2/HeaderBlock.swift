@@ -13,7 +13,7 @@ final class HeaderBlock {
     /// The list's size, including dropped fields.
     private var totalSize = 0
     /// Whether the list is so far above the limit that it is an attack: a few HPACK bytes can expand to many kilobytes.
-    var isExcessive: Bool { totalSize > 4 * limit + 16_384 }
+    var exceedsHardLimit: Bool { totalSize > 4 * limit + 16_384 }
 
     /// - Parameter limit: the maximum header list size, in which each field counts at least 32 bytes.
     init(limit: Int) {

@@ -52,7 +52,7 @@ enum SessionCallbacks {
                     UnsafeRawBufferPointer(start: name, count: nameCount),
                     UnsafeRawBufferPointer(start: value, count: valueCount))
                 // The rest of such a list is not read.
-                return connection.headerBlock.isExcessive
+                return connection.headerBlock.exceedsHardLimit
                     ? NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE.rawValue : 0
             }
         }

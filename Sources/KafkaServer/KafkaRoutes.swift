@@ -155,9 +155,9 @@ struct KafkaRoute: Sendable {
         var usesConnection = false
 
         /// For requests that may list many partitions.
-        static let large = Self(maxRequestBytes: Router.partitionList)
+        static let large = Self(maxRequestBytes: Router.largeRequestBytes)
         static let produce = Self(maxRequestBytes: .max, isPipelined: true, usesConnection: true)
-        static let fetch = Self(maxRequestBytes: Router.partitionList, usesConnection: true)
+        static let fetch = Self(maxRequestBytes: Router.largeRequestBytes, usesConnection: true)
         static let sasl = Self(maxRequestBytes: KafkaAuthentication.maxRequestBytes)
     }
 

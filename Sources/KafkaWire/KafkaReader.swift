@@ -56,7 +56,7 @@ package struct KafkaReader {
             throw .refused(.stringTooLong)
         }
         guard let value = buffer.readString(length: length) else { throw .truncated }
-        try count { cost throws(RequestCost.Refusal) in try cost.add(string: value) }
+        try charge { cost throws(RequestCost.Refusal) in try cost.add(string: value) }
         return value
     }
 
@@ -70,7 +70,7 @@ package struct KafkaReader {
     package mutating func bytes() throws(KafkaWireError) -> ByteBuffer {
         guard let value = try nullableRecords() else { throw .unexpectedNull }
         // Charged, because handlers copy these bytes, unlike records.
-        try count { cost throws(RequestCost.Refusal) in try cost.add(bytes: value.readableBytes) }
+        try charge { cost throws(RequestCost.Refusal) in try cost.add(bytes: value.readableBytes) }
         return value
     }
 
@@ -129,7 +129,7 @@ package struct KafkaReader {
     {
         guard let count = try length(Int32.self) else { return nil }
         guard count <= buffer.readableBytes / MemoryLayout<Element>.size else { throw .truncated }
-        try self.count { cost throws(RequestCost.Refusal) in
+        try charge { cost throws(RequestCost.Refusal) in
             guard Element.bitWidth == 8 else { return try cost.add(integers: count) }
             // Single-byte elements are type codes, which get no result of their own.
             try cost.add(fields: count)
@@ -144,11 +144,11 @@ package struct KafkaReader {
     private mutating func elementCount() throws(KafkaWireError) -> Int? {
         guard let count = try length(Int32.self) else { return nil }
         // X3: no request is decoded without limits. The list is counted and charged before it is allocated.
-        try self.count { cost throws(RequestCost.Refusal) in try cost.add(elements: count) }
+        try charge { cost throws(RequestCost.Refusal) in try cost.add(elements: count) }
         return count
     }
 
-    private mutating func count(
+    private mutating func charge(
         _ add: (inout RequestCost) throws(RequestCost.Refusal) -> Void
     ) throws(KafkaWireError) {
         guard var counted = cost.take() else { return }
@@ -182,7 +182,7 @@ package struct KafkaReader {
         buffer.moveReaderIndex(to: fields.end)
         guard fields.left > 0 else { return nil }
         fields.left -= 1
-        try count { cost throws(RequestCost.Refusal) in try cost.add(fields: 1) }
+        try charge { cost throws(RequestCost.Refusal) in try cost.add(fields: 1) }
         let tag = try unsignedVarint()
         let length = try unsignedVarint()
         guard length <= buffer.readableBytes else { throw .truncated }

@@ -28,7 +28,9 @@ enum LogDirsHandler {
                 named: request.name,
                 call.responding(mayBeForwarded: false) { WireUseStrayLogResponse() })
         }
-        router.serve(MethodPath.admin + "DeleteStrayLogs", maxRequestBytes: Router.partitionList) {
+        router.serve(
+            MethodPath.admin + "DeleteStrayLogs", maxRequestBytes: Router.largeRequestBytes
+        ) {
             call throws(Failure) in
             let request = try call.decode(WireDeleteStrayLogsRequest.self)
             logDirs.deleteStrays(

@@ -11,7 +11,8 @@ package enum ReplicaFetchHandler {
     // MARK: Leader side
 
     static func register(_ fetches: ReplicaFetchService, in router: inout Router) {
-        router.registerBidirectional(followPath, maxRequestBytes: Router.partitionList) { call in
+        router.registerBidirectional(followPath, maxRequestBytes: Router.largeRequestBytes) {
+            call in
             do throws(Failure) {
                 try follow(call, fetches)
             } catch {

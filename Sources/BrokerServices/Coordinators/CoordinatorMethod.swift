@@ -25,7 +25,7 @@ package struct CoordinatorMethod<
     ///
     /// Runs on the broker that the client called, because the coordinator may see only that broker.
     package var filter: @Sendable (inout Response, Caller) -> Void = { _, _ in }
-    package var maxRequestBytes = Router.partitionList
+    package var maxRequestBytes = Router.largeRequestBytes
 
     package init(
         path: String, coordinators: Coordinators<State>, peers: BrokerPeers,
@@ -35,7 +35,7 @@ package struct CoordinatorMethod<
             throws(Failure) -> Void,
         maxWait: @escaping @Sendable (Request) -> Duration = { _ in .zero },
         filter: @escaping @Sendable (inout Response, Caller) -> Void = { _, _ in },
-        maxRequestBytes: Int = Router.partitionList
+        maxRequestBytes: Int = Router.largeRequestBytes
     ) {
         self.path = path
         self.coordinators = coordinators

@@ -18,7 +18,7 @@ extension PartitionFetcher {
             outOfRangeCount = 0
             failures = nil
             if case .leader(let sendsRack) = step {
-                isLeaderStale = response.isStale
+                isLeaderIsolated = response.isIsolated
                 if sendsRack {
                     router.setPreferredReplica(response.preferredReplica, now: core.now)
                 }
@@ -132,7 +132,7 @@ extension PartitionFetcher {
         phase = .waiting(
             core.eventLoop.scheduleTask(in: .init(pause)) {
                 // The loop still runs a timer that was cancelled by another timer with the same deadline.
-                guard self.phaseNumber == number else { return }
+                guard self.generation == number else { return }
                 // Drop the timer first, because cancelling a fired timer makes the loop search all timers.
                 self.phase = .idle
                 self.refresh { self.advance() }

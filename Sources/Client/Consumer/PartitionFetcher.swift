@@ -33,7 +33,7 @@ final class PartitionFetcher: @unchecked Sendable {
 
     var phase = Phase.idle
     /// Incremented with each phase, so that callbacks of earlier phases are ignored.
-    var phaseNumber = 0
+    var generation = 0
 
     /// The next offset to fetch; `nil` until the start position is resolved.
     var position: Offset?
@@ -50,7 +50,7 @@ final class PartitionFetcher: @unchecked Sendable {
     /// Whether a fetch has succeeded.
     var hasHighWatermark = false
     /// Whether the leader's last response reported that it has lost contact with the controller.
-    var isLeaderStale = false
+    var isLeaderIsolated = false
     /// When records last arrived, or fetching started.
     var lastRecordsAt: NIODeadline
 
@@ -110,7 +110,7 @@ final class PartitionFetcher: @unchecked Sendable {
             connection, since: since, for: StaleLeaderDetector.responseTimeout, now: now):
             return .unreachable
         case .idle, .requesting, .waiting, .refreshing:
-            if isLeaderStale { return .unreachable }
+            if isLeaderIsolated { return .unreachable }
             return lastRecordsAt < now - StaleLeaderDetector.idleThreshold ? .idle : nil
         }
     }
@@ -165,13 +165,13 @@ final class PartitionFetcher: @unchecked Sendable {
     func endPhase() -> Int {
         let last = phase
         phase = .idle
-        phaseNumber += 1
+        generation += 1
         switch last {
         case .requesting(let call, _, _, _): call.cancel()
         case .waiting(let timer): timer.cancel()
         case .idle, .refreshing, .paused, .ended: break
         }
-        return phaseNumber
+        return generation
     }
 
     /// Calls `body` after a metadata refresh, successful or not, unless the phase has changed.
@@ -179,7 +179,7 @@ final class PartitionFetcher: @unchecked Sendable {
         let number = endPhase()
         phase = .refreshing
         core.refresh { _ in
-            if self.phaseNumber == number { body() }
+            if self.generation == number { body() }
         }
     }
 
@@ -204,7 +204,7 @@ final class PartitionFetcher: @unchecked Sendable {
             return resolveOffset(.latest) { end in
                 // A position beyond the end does not count as finished; the fetch will report the error.
                 self.end =
-                    self.isLeaderStale
+                    self.isLeaderIsolated
                     ? (end, false) : (position > end ? .max : end, true)
                 self.advance()
             }
@@ -222,7 +222,7 @@ final class PartitionFetcher: @unchecked Sendable {
     func confirmEnd() {
         end = nil
         // A leader with controller contact has responded since, so resolve the end again.
-        guard isLeaderStale else { return advance() }
+        guard isLeaderIsolated else { return advance() }
         if let leader { core.markSuspect(leader.address) }
         refresh { [core] in
             let known = core.metadata.partition(
@@ -276,8 +276,8 @@ final class PartitionFetcher: @unchecked Sendable {
             return try ByteBuffer.encoding(request)
         } onResponse: { bytes throws(Failure) in
             let response = try bytes.decoding(WireListOffsetsResponse.self)
-            self.isLeaderStale = response.stalenessMs > 0
-            if !self.isLeaderStale { self.failures = nil }
+            self.isLeaderIsolated = response.stalenessMs > 0
+            if !self.isLeaderIsolated { self.failures = nil }
             if let offset = response.hasOffset ? Offset(response.offset) : end {
                 found(offset)
             } else {
@@ -378,7 +378,7 @@ final class PartitionFetcher: @unchecked Sendable {
             let address = replica.flatMap { core.metadata.brokers[$0] } ?? leader.address
             let connection = core.connection(to: address)
             let call = connection.unary(path, [bytes], timeout: timeout) { [core] result in
-                guard self.phaseNumber == number else { return }
+                guard self.generation == number else { return }
                 self.phase = .idle
                 do throws(Failure) {
                     let response = try result.get()

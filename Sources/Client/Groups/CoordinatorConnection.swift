@@ -75,7 +75,7 @@ final class CoordinatorConnection: @unchecked Sendable {
     private var lease: MemberLease
     private var phase = Phase.closed
     /// Incremented with each phase, so that callbacks of earlier phases are ignored.
-    private var phaseNumber = 0
+    private var generation = 0
     private var failures = 0
     /// The pending unary requests, which are cancelled together with the stream.
     private var calls: [UInt64: CallToken] = [:]
@@ -137,7 +137,7 @@ final class CoordinatorConnection: @unchecked Sendable {
         case .joining(let current), .joined(let current): connection = current
         case .closed, .discovering, .backingOff: return done()
         }
-        phaseNumber += 1
+        generation += 1
         var request = WireLeaveGroupRequest()
         request.group = group
         request.memberID = memberID
@@ -178,7 +178,7 @@ final class CoordinatorConnection: @unchecked Sendable {
     private func endPhase() {
         let last = phase
         phase = .closed
-        phaseNumber += 1
+        generation += 1
         switch last {
         case .joining(let connection), .joined(let connection):
             let calls = calls
@@ -193,7 +193,7 @@ final class CoordinatorConnection: @unchecked Sendable {
     private func findCoordinator() {
         endPhase()
         phase = .discovering
-        let number = phaseNumber
+        let number = generation
         Task { [core, group] in
             var request = WireFindCoordinatorRequest()
             request.group = group
@@ -204,7 +204,7 @@ final class CoordinatorConnection: @unchecked Sendable {
                 result = .failure(error)
             }
             core.eventLoop.execute {
-                if self.phaseNumber == number { self.foundCoordinator(result) }
+                if self.generation == number { self.foundCoordinator(result) }
             }
         }
     }
@@ -237,13 +237,13 @@ final class CoordinatorConnection: @unchecked Sendable {
         guard let delegate, let request = try? ByteBuffer.encoding(delegate.joinRequest()) else {
             return endPhase()
         }
-        phaseNumber += 1
-        let number = phaseNumber
+        generation += 1
+        let number = generation
         let since = core.now
         let stream = client.serverStream(Self.path("Join"), [request]) { bytes in
-            if self.phaseNumber == number { self.received(bytes) }
+            if self.generation == number { self.received(bytes) }
         } onEnd: { error in
-            if self.phaseNumber == number { self.ended(error) }
+            if self.generation == number { self.ended(error) }
         }
         phase = .joining(Connection(client: client, stream: stream, since: since))
     }
@@ -325,11 +325,11 @@ final class CoordinatorConnection: @unchecked Sendable {
         // The delegate may have called `close`.
         guard isOpen else { return }
         failures += 1
-        let number = phaseNumber
+        let number = generation
         phase = .backingOff(
             core.eventLoop.scheduleTask(in: .init(Self.backoff.pause(after: failures))) {
                 // The loop still runs a timer that was cancelled by another timer with the same deadline.
-                guard self.phaseNumber == number else { return }
+                guard self.generation == number else { return }
                 // Drop the timer first, because cancelling a fired timer makes the loop search all timers.
                 self.phase = .closed
                 self.findCoordinator()
@@ -378,9 +378,9 @@ final class CoordinatorConnection: @unchecked Sendable {
     ///
     /// The check is delayed, because a response may be waiting in the socket if this process was paused.
     private func disconnectIfUnresponsive(_ connection: Connection) {
-        let number = phaseNumber
+        let number = generation
         core.eventLoop.scheduleTask(in: .milliseconds(100)) {
-            guard self.phaseNumber == number, self.isUnresponsive(connection, self.core.now) else {
+            guard self.generation == number, self.isUnresponsive(connection, self.core.now) else {
                 return
             }
             self.reconnect()

@@ -35,7 +35,7 @@ final class PartitionSendState: @unchecked Sendable {
 
     private(set) var phase = Phase.sending
     /// Incremented with each phase, so that callbacks of earlier phases are ignored.
-    private(set) var phaseNumber = 0
+    private(set) var generation = 0
 
     /// The in-flight requests, by their id in `window`.
     var inFlight: [Int: (token: CallToken, sentAt: NIODeadline)] = [:]
@@ -92,8 +92,8 @@ final class PartitionSendState: @unchecked Sendable {
     func begin(_ next: Phase) -> Int {
         if case .waiting(let timer) = phase { timer.cancel() }
         phase = next
-        phaseNumber += 1
-        return phaseNumber
+        generation += 1
+        return generation
     }
 
     /// Cancels the in-flight requests, whose batches may still be written.

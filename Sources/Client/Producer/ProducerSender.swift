@@ -299,16 +299,16 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
         }
         let mustRefresh = FailureKind(error) == .wrongServer
         let delay = TimeAmount(core.backoff.pause(after: count))
-        let phase = state.phaseNumber + 1
+        let phase = state.generation + 1
         state.begin(
             .waiting(
                 core.eventLoop.scheduleTask(in: delay) {
                     // The loop still runs a timer that was cancelled by another timer with the same deadline.
-                    guard state.phaseNumber == phase else { return }
+                    guard state.generation == phase else { return }
                     guard mustRefresh else { return self.retry(state) }
                     let phase = state.begin(.refreshing)
                     self.core.refresh { _ in
-                        if state.phaseNumber == phase { self.retry(state) }
+                        if state.generation == phase { self.retry(state) }
                     }
                 }))
         completeBatches(state)

@@ -19,13 +19,13 @@ package enum ControllerHandler {
                 HeartbeatRequest(try call.decode(WireHeartbeatRequest.self)), over: call,
                 call.responding(mayBeForwarded: false) { WireHeartbeatResponse($0) })
         }
-        router.serve(MethodPath.alterPartition, maxRequestBytes: Router.partitionList) {
+        router.serve(MethodPath.alterPartition, maxRequestBytes: Router.largeRequestBytes) {
             call throws(Failure) in
             controller.alterPartition(
                 try AlterPartitionRequest(try call.decode(WireAlterPartitionRequest.self)),
                 call.responding(mayBeForwarded: false) { WireAlterPartitionResponse($0) })
         }
-        router.serve(MethodPath.reportReplicas, maxRequestBytes: Router.partitionList) {
+        router.serve(MethodPath.reportReplicas, maxRequestBytes: Router.largeRequestBytes) {
             call throws(Failure) in
             let report = try ReplicaReport(try call.decode(WireReportReplicasRequest.self))
             controller.report(
@@ -34,7 +34,7 @@ package enum ControllerHandler {
                     WireReportReplicasResponse($0, to: report)
                 })
         }
-        router.serve(MethodPath.reportLoad, maxRequestBytes: Router.partitionList) {
+        router.serve(MethodPath.reportLoad, maxRequestBytes: Router.largeRequestBytes) {
             call throws(Failure) in
             let needsFullReport = try controller.recordLoad(
                 try LoadReport(try call.decode(WireReportLoadRequest.self)))

@@ -10,7 +10,7 @@ package struct Router: Sendable {
     /// A request size limit for methods without records or partition lists, small enough to parse on an event loop.
     package static let smallRequest = 1 << 20
     /// Enough for a list of all the partitions that one broker can have.
-    package static let partitionList = 16 << 20
+    package static let largeRequestBytes = 16 << 20
 
     /// The metrics label for calls to an unknown method.
     private static let noMethod = "unknown"

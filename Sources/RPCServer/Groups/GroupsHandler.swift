@@ -24,7 +24,7 @@ struct GroupsHandler: Sendable {
             join(try call.decode(WireJoinGroupRequest.self), call)
         }
         serve(
-            "UpdateMember", in: &router, maxRequestBytes: Router.partitionList,
+            "UpdateMember", in: &router, maxRequestBytes: Router.largeRequestBytes,
             access: { GroupAccess($0) }, here: update)
         serve("Leave", in: &router, access: { GroupAccess(.participate, $0.group) }, here: leave)
         serve(
