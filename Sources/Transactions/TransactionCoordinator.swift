@@ -375,16 +375,18 @@ package struct TransactionCoordinator: Sendable {
         _ producer: ProducerEpoch, of id: String, abortsOngoing: Bool
     ) throws(Failure) -> Transaction? {
         guard var transaction = transactions[id] else { throw .unknownProducer(producer, of: id) }
-        let isCurrent = transaction.producer == producer
+        // T7: a coordinator that has lost records may be behind the epoch, and would reach it again.
+        let isUnfenced =
+            transaction.producer.id == producer.id && transaction.producer.epoch <= producer.epoch
         // The errors omit the transactional id, which the operator may not be allowed to see (X8).
         switch transaction.phase {
         case .ending(let decision):
-            guard isCurrent, decision.commits else { return nil }
+            guard isUnfenced, decision.commits else { return nil }
             throw Failure(
                 .invalidTransactionState,
                 "producer \(producer.id) is committing its transaction; wait for the markers")
         case .open:
-            guard isCurrent else { return transaction }
+            guard isUnfenced else { return transaction }
             guard abortsOngoing else {
                 throw Failure(
                     .invalidTransactionState,
@@ -392,10 +394,10 @@ package struct TransactionCoordinator: Sendable {
                         + " `millrace transaction list`, and abort all of it: millrace transaction abort ID"
                 )
             }
-            abort(transaction, of: id, recoverableBy: producer)
+            abort(transaction, of: id, recoverableBy: transaction.producer)
             return nil
         case .empty, .ended:
-            guard isCurrent else { return transaction }
+            guard isUnfenced else { return transaction }
             // T7: if the start of the transaction was lost here, its producer could otherwise commit the rest of it.
             transaction.producer = producer.bumped
             transaction.previous = nil

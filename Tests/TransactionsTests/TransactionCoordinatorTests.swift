@@ -131,6 +131,23 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
         try bench.perform(commit(next))
     }
 
+    @Test("T7: a coordinator that has lost an epoch fences it too", arguments: [false, true])
+    func fenceLostEpoch(isOpen: Bool) throws {
+        var bench = Fixture()
+        let known = try bench.perform(bench.initialization())
+        if isOpen { try bench.perform(.add([first], by: known)) }
+        let lost = known.bumped
+        _ = bench.sendRequest(.fence(lost, abortsOngoing: true))
+        bench.writeMarkers()
+        let current = try #require(bench.responses[bench.calls]).get().producer
+        #expect(current.epoch > lost.epoch)
+        // The timeout of an open transaction bumps the epoch.
+        bench.wait(.seconds(61))
+        bench.writeMarkers()
+        let rejection = bench.rejection(.add([first], by: lost))
+        #expect(rejection == .producerFenced)
+    }
+
     @Test("T7: an exhausted producer id is found until its markers are written")
     func exhaustedProducerIsFound() throws {
         var bench = Fixture()
