@@ -144,6 +144,8 @@ extension ConsumerGroup {
             update(id, to: member)
         }
         members[id]?.knownEpoch = request.epoch
+        // G4: an absent member loses partitions within its epoch, so a delayed heartbeat must not revive that epoch.
+        if known.isTemporarilyAbsent { bumpEpoch(of: id) }
         changes.toReconcile.append(id)
 
         // G1: only a report in the current epoch releases partitions, since only then has the member seen them all.

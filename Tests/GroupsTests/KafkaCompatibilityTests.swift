@@ -62,6 +62,22 @@ import Testing
         #expect(groups.committed == [0: 5, 1: 5])
     }
 
+    @Test func aDelayedHeartbeatDoesNotLetAnAbsentMemberCommitALostPartition() throws {
+        var groups = TestGroups(partitions: 2)
+        var request = groups.heartbeat("one", 0)
+        (request.topics, request.instance) = (["a"], "static")
+        try groups.call { .heartbeat(request, $0) }
+        let epoch = try groups.confirm("one", 1, owned: [0, 1])
+        let leave = groups.heartbeat("one", -2)
+        try groups.call { .heartbeat(leave, $0) }
+        groups.join("two")
+        try groups.confirm("one", epoch, owned: [0, 1])
+        #expect(
+            fails(with: .staleMemberEpoch) {
+                try groups.commitAsKafka(4, in: 0..<2, by: ("one", epoch))
+            })
+    }
+
     @Test func aTransactionCommitsWhileTheLeaderAssigns() throws {
         var groups = TestGroups(partitions: 1)
         let generation = try groups.joinAlone("one").generation
