@@ -104,7 +104,8 @@ struct KafkaShareGroupAdmin: Sendable {
             members[worker] = .init()
         }
         var bytes = 0
-        for member in members.values {
+        for (id, member) in members {
+            bytes += id.utf8.count + (member.rack?.utf8.count ?? 0)
             bytes += 512 * (2 + member.topics.count)
             bytes += 8 * (member.assigned?.values.reduce(0, +) ?? 0)
         }
