@@ -121,6 +121,7 @@ final class ControllerComponents: @unchecked Sendable {
         ControllerHandler.register(brokers, in: &router)
         AdminHandler(admin, forwarder: forwarder).register(in: &router)
         MonitoringEndpoints.register(monitor, authorizer: security.authorizer, in: &router)
+        ReflectionService.register(in: &router)
         router.watchRevocations(by: security)
         router.rejectCrossOriginRequests(by: origins)
         router.auditChanges(

@@ -208,6 +208,7 @@ final class BrokerComponents: @unchecked Sendable {
             node: node, peers: peers, forwarder: forwarder,
             maxSilence: configuration.quorumFetchTimeout
         ).register(in: &router)
+        ReflectionService.register(in: &router)
         if configuration.consoleEnabled { ConsolePages.register(in: &router) }
         if configuration.listeners.count > 1 {
             router.translateAddresses(by: metadata, cluster: services.cluster)

@@ -21,6 +21,8 @@ enum MethodAccess: Sendable {
             "/millrace.v1.Access/DescribeCaller": .anyone,
             "/metrics": .clients(.requests), "/safe-to-stop": .clients(.requests),
         ]
+        // The schema is the same in every cluster, so it needs no permission.
+        for path in ReflectionService.paths { all[path] = .clients(.requests) }
         func add(_ service: String, _ quota: QuotaKind, _ methods: String...) {
             for method in methods { all["/millrace.v1.\(service)/\(method)"] = .clients(quota) }
         }

@@ -65,6 +65,9 @@ package struct Router: Sendable {
     /// Returns the route number for metrics; 0 is reserved for unknown methods.
     private func number(for path: String) -> Int { routes[path]?.number ?? routes.count + 1 }
 
+    /// The paths of all methods and pages, in no particular order.
+    package var paths: [String] { Array(routes.keys) }
+
     /// The metrics labels, indexed by `Route.number`.
     var methodNames: [String] {
         let paths = routes.values.sorted { $0.number < $1.number }.map(\.path)

@@ -76,6 +76,9 @@ def nothing_is_served_that_is_not_allowed(binary):
             else:
                 assert status in (401, 403), (listener, proof, node, path, status, text)
         assert served == {path for path, _ in calls}
+        # Reflection needs no permission, but the listener's authentication; after that, it rejects JSON.
+        for version, (proof, status) in itertools.product(("v1", "v1alpha"), ((None, 401), (basic("mallory"), 501))):
+            assert cluster.call(f"/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo", {}, proof)[0] == status
         # The console's static files contain no data, so they need no authentication.
         assert cluster.call("/console/", None, None, "SASL_SSL")[0] == 200
         # The console has its own sign-in form; a Basic challenge would open the browser's dialog.
