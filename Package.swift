@@ -10,7 +10,8 @@ let settings: [SwiftSetting] = [
     .treatAllWarnings(as: .error),
     // With Swift 6.3.1, LLVM's elimination of dead stores takes the end of an async function for a place that is never
     // reached. It drops the first value of a result's field that only some paths set again, and garbage is returned.
-    // `ClusterTests.SecurityTests` crashes a broker without this.
+    // `ClusterTests.SecurityTests` crashes a broker without this. From tools version 6.2 on, SwiftPM allows such flags
+    // in a versioned dependency; `Tests/dependent-package` checks that.
     .unsafeFlags(["-Xllvm", "-dse-memoryssa-scanlimit=0"], .when(configuration: .release)),
 ]
 

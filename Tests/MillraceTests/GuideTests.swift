@@ -182,7 +182,8 @@ import Testing
         }
         let source = try ([tests] + others).map { try String(contentsOf: $0, encoding: .utf8) }
             .joined()
-        let shown = Self.parts(of: page, from: "```swift", to: "```")
+        // The first block is a manifest, which `Tests/dependent-package` builds.
+        let shown = Array(Self.parts(of: page, from: "```swift", to: "```").dropFirst())
         let run = Self.parts(of: source, from: "// example:", to: "// end")
         #expect(run.count == 11)
         #expect(shown == run)

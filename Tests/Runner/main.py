@@ -112,6 +112,7 @@ class Plan:
         self.add_last("long simulations", [simulate(*it, timeout=None) for it in runs], needs=[debug, release])
         benchmarks = ["swift", "build", "--package-path", "Tests/Benchmarks", "--configuration", "release"]
         self.add_last("benchmark build", [Job("benchmark build", benchmarks, None)])
+        self.add_last("dependent package", [Job("dependent package", ["Tests/dependent-package"], None)])
         self.add_last("fuzzing", [Job("fuzzing", ["Tests/Fuzz/run", "--plain", "60"], None)])
         self.add_last("ThreadSanitizer", [Job("ThreadSanitizer", ["Tests/Sanitizer/run"], None)])
 
