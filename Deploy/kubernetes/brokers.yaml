@@ -30,6 +30,12 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: { app: millrace, role: broker }
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: { app: millrace, role: broker }
       initContainers:
         - name: prepare
           image: millrace
@@ -40,9 +46,15 @@ spec:
             - name: MILLRACE_NODE_ID
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" } }
             - { name: ADDRESS, value: "broker-$(MILLRACE_NODE_ID).nodes.millrace.svc:9092" }
+            # Clients outside Kubernetes reach this address through external.yaml.
+            - { name: EXTERNAL_ADDRESS, value: "broker-$(MILLRACE_NODE_ID).millrace.example.com:9094" }
+            # Kubernetes 1.35 and later copy this label from the pod's machine. Without it, the broker has no rack.
+            - name: MILLRACE_BROKER_RACK
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
             - { name: MILLRACE_PROCESS_ROLES, value: broker }
-            - { name: MILLRACE_LISTENERS, value: "SASL_SSL://:9092" }
-            - { name: MILLRACE_ADVERTISED_LISTENERS, value: "SASL_SSL://$(ADDRESS)" }
+            - { name: MILLRACE_LISTENERS, value: "SASL_SSL://:9092,EXTERNAL://:9094" }
+            - { name: MILLRACE_ADVERTISED_LISTENERS, value: "SASL_SSL://$(ADDRESS),EXTERNAL://$(EXTERNAL_ADDRESS)" }
+            - { name: MILLRACE_LISTENER_SECURITY_PROTOCOL_MAP, value: "EXTERNAL:SASL_SSL" }
             - { name: MILLRACE_MAX_CONNECTIONS, value: "4000" }
             - { name: MILLRACE_BOOTSTRAP, value: "$(ADDRESS)" }
             - { name: MILLRACE_PROFILE, value: /etc/millrace/operator.properties }
@@ -60,7 +72,7 @@ spec:
           env: *environment
           volumeMounts: *mounts
           securityContext: *confined
-          ports: [{ name: millrace, containerPort: 9092 }]
+          ports: [{ name: millrace, containerPort: 9092 }, { name: external, containerPort: 9094 }]
           resources:
             # ../memory.md derives the memory from the settings.
             requests: { cpu: "1", memory: 4Gi }

@@ -9,6 +9,8 @@ while [ -e "/etc/millrace/hold-$MILLRACE_NODE_ID" ]; do
 done
 
 if [ "$MILLRACE_PROCESS_ROLES" = broker ]; then
+    [ -n "${MILLRACE_BROKER_RACK:-}" ] ||
+        echo "This broker has no rack, because its pod has no zone label; see Deploy/kubernetes.md."
     exec millrace storage format --config /etc/millrace/node.properties --cluster-id "$CLUSTER_ID" --ignore-formatted
 fi
 
