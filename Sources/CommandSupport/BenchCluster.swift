@@ -8,6 +8,7 @@ package struct BenchCluster: Decodable, Sendable {
         var id: Int32
         /// `nil` while the process is not running.
         package var pid: Int32?
+        package var port: Int?
 
         package var name: String { "\(role)-\(id)" }
     }

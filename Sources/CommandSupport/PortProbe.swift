@@ -24,4 +24,21 @@ package enum PortProbe {
         // On some systems, `bind` succeeds beside a listener that also sets SO_REUSEADDR, and only `listen` fails.
         return result != 0 ? errno == EADDRINUSE : listen(descriptor, 1) != 0
     }
+
+    /// Binds the UDP port with this number, and returns the socket, or `nil` if the port is taken.
+    ///
+    /// A chosen TCP port stays free until its node has started. The UDP port is a lock that keeps clusters which start
+    /// at the same time from choosing it too.
+    package static func claim(_ port: Int) -> Int32? {
+        guard let address = try? SocketAddress(ipAddress: "127.0.0.1", port: port) else {
+            return nil
+        }
+        let descriptor = socket(AF_INET, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        guard descriptor >= 0 else { return nil }
+        guard address.withSockAddr({ bind(descriptor, $0, socklen_t($1)) }) == 0 else {
+            close(descriptor)
+            return nil
+        }
+        return descriptor
+    }
 }

@@ -77,7 +77,7 @@ struct ConfigurationLoader {
     private static func isUnrelated(_ variable: String) -> Bool {
         [
             "MILLRACE_BOOTSTRAP", "MILLRACE_DATA", "MILLRACE_PROFILE", "MILLRACE_PASSWORD",
-            "MILLRACE_PORT",
+            "MILLRACE_PORT", "MILLRACE_ADVERTISE",
         ].contains(variable)
             || ["MILLRACE_SERVICE_", "MILLRACE_PORT_", "MILLRACE_TEST_"].contains {
                 variable.hasPrefix($0)

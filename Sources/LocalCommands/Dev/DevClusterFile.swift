@@ -7,22 +7,28 @@ import Glibc
 enum DevClusterFile {
     /// - Parameter pids: The pid of each running node, by node ID.
     static func write(_ plan: DevPlan, pids: [Int32: pid_t]) throws(CommandFailure) {
-        let processes = plan.nodes.map { node in
-            """
-            {"role": "\(node.role.rawValue)", "id": \(node.id), \
-            "pid": \(pids[node.id].map { String($0) } ?? "null"), "port": \(node.port), \
-            "rack": \(node.rack.map { jsonString($0) } ?? "null"), \
-            "dataDir": \(jsonString(node.dataDirectory)), "log": \(jsonString(node.logPath)), \
-            "config": \(jsonString(node.configurationPath))}
-            """
-        }
-        let text = """
-            {"bootstrap": "\(plan.bootstrap)", "processes": [
-              \(processes.joined(separator: ",\n  "))
-            ]}
+        let text = json(plan, pids: pids).text(isIndented: true)
+        try writeAtomically(text + "\n", to: plan.clusterFile)
+    }
 
-            """
-        try writeAtomically(text, to: plan.clusterFile)
+    /// Returns the content of the file.
+    static func json(_ plan: DevPlan, pids: [Int32: pid_t]) -> JSONValue {
+        let processes = plan.nodes.map { node -> JSONValue in
+            let advertised = node.clientListeners.map { JSONValue.string("\($0.advertised)") }
+            return .object([
+                ("role", .string(node.role.rawValue)), ("id", JSONValue(node.id)),
+                ("pid", JSONValue(pids[node.id])), ("port", JSONValue(node.port)),
+                ("advertised", .array(advertised)), ("rack", JSONValue(node.rack)),
+                ("dataDir", .string(node.dataDirectory)), ("log", .string(node.logPath)),
+                ("config", .string(node.configurationPath)),
+            ])
+        }
+        return .object([("bootstrap", .string(plan.bootstrap)), ("processes", .array(processes))])
+    }
+
+    /// Returns the first broker's port in the previous run, or `nil` for a new cluster.
+    static func previousPort(of plan: DevPlan) -> Int? {
+        (try? BenchCluster.read(plan.clusterFile))?.processes.first { $0.role == "broker" }?.port
     }
 
     /// Waits for the orphaned nodes of a killed `millrace dev`, which exit shortly after their parent.

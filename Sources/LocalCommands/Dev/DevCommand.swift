@@ -2,6 +2,7 @@ import ArgumentParser
 import CommandSupport
 import Configuration
 import Glibc
+import NIOCore
 import NodeCore
 import RPC
 
@@ -17,6 +18,13 @@ package struct DevCommand: AsyncParsableCommand {
 
             DIR/cluster.json lists the processes. Each node's configuration and log are in DIR/<role>-<id>. To restart \
             a node manually, run: millrace broker --config DIR/broker-1/node.properties
+
+            In a container, use --bind 0.0.0.0, and --advertise with the address at which clients reach the first \
+            broker. Repeat --advertise for clients in another network: each further address gets its own listener, \
+            1000 ports higher. With either option, brokers replicate over 127.0.0.1, on ports 9000 higher.
+
+            For a test harness, use --port 0 --output json. When the cluster is ready, the content of cluster.json \
+            is printed as one line; all other messages go to standard error.
             """)
 
     @Option(help: "Number of controllers. Three tolerate one failure, five tolerate two.")
@@ -28,8 +36,23 @@ package struct DevCommand: AsyncParsableCommand {
     @Option(help: "Number of log directories per broker.")
     var logDirs = 1
 
-    @Option(help: "The first broker's port. Controller ports start 10000 higher.")
+    @Option(
+        help: "The first broker's port, or 0 for free ports. Controller ports start 10000 higher.")
     var port = 9092
+
+    @Option(
+        help: ArgumentHelp(
+            "The address on which brokers accept clients; 0.0.0.0 for all interfaces.",
+            valueName: "host"))
+    var bind = DevNetwork.loopback
+
+    @Option(
+        parsing: .singleValue,
+        help: ArgumentHelp(
+            "The first broker's address for clients; further brokers have the next ports (repeatable). "
+                + "Defaults to $MILLRACE_ADVERTISE, a comma-separated list.",
+            valueName: "host[:port]"))
+    var advertise: [String] = []
 
     @Option(
         help: ArgumentHelp(
@@ -51,6 +74,8 @@ package struct DevCommand: AsyncParsableCommand {
         help: ArgumentHelp("Set a config on every node (repeatable).", valueName: "key=value"))
     var settings: [String] = []
 
+    @OptionGroup var output: OutputOptions
+
     @Option(help: .hidden)
     var parentPipe: Int32?
 
@@ -64,36 +89,83 @@ package struct DevCommand: AsyncParsableCommand {
         guard (1...99).contains(logDirs) else {
             throw ValidationError("--log-dirs must be between 1 and 99.")
         }
-        let last = 65_535 - DevPlan.controllerPortOffset - max(controllers, brokers)
-        guard (1...last).contains(port) else {
+        let last = 65_535 - DevNetwork.controllerPortOffset - max(controllers, brokers)
+        guard (0...last).contains(port) else {
             throw ValidationError(
-                "--port must be between 1 and \(last), to leave space for the controller ports.")
+                "--port must be between 0 and \(last), to leave space for the controller ports.")
         }
         guard !data.isEmpty else { throw ValidationError("--data must not be empty.") }
+        guard
+            Endpoint(bind + ":1")?.host == bind
+                || (try? SocketAddress(ipAddress: bind, port: 1)) != nil
+        else {
+            throw ValidationError("--bind takes a host without a port, such as 0.0.0.0 or ::.")
+        }
+        _ = try advertisedAddresses()
+    }
+
+    private func advertisedAddresses() throws -> [DevNetwork.AdvertisedAddress] {
+        let variable = "MILLRACE_ADVERTISE"
+        let source = advertise.isEmpty ? variable : "--advertise"
+        let texts =
+            advertise.isEmpty
+            ? processEnvironment()[variable, default: ""].split(separator: ",").map(String.init)
+            : advertise
+        guard texts.count <= DevNetwork.maxAdvertisedAddresses else {
+            throw ValidationError(
+                "\(source) takes at most \(DevNetwork.maxAdvertisedAddresses) addresses.")
+        }
+        return try texts.map { text in
+            guard let address = DevNetwork.AdvertisedAddress(text) else {
+                throw ValidationError(
+                    "\(source): '\(text)' is not a HOST or HOST:PORT that clients can connect to, "
+                        + "such as localhost:29092.")
+            }
+            guard (address.port ?? 0) + brokers - 1 <= 65_535 else {
+                throw ValidationError(
+                    "\(source): '\(text)' leaves no ports for the other brokers; use a lower port.")
+            }
+            return address
+        }
     }
 
     func run() async throws {
         let events = DevSupervisor.Events()
-        ShutdownSignals.install(parentPipe: parentPipe) { signal in
-            StandardOutput.announce("Ignoring \(signal)")
+        ShutdownSignals.install(parentPipe: parentPipe) { [format = output.output] signal in
+            format.announce("Ignoring \(signal)")
         } onStop: {
             events.yield(.stop(reason: $0))
         }
         try makeDirectories(data)
-        let plan = DevPlan(
-            directory: try absolutePath(data), controllers: controllers, brokers: brokers,
-            logDirectories: logDirs, port: port, securityProtocol: securityProtocol,
-            settings: settings)
+        let directory = try absolutePath(data)
         // The lock is held until the process exits.
-        _ = try lock(plan.directory)
+        _ = try lock(directory)
+        let plan = try makePlan(in: directory)
         DevClusterFile.awaitOrphans(of: plan)
         try plan.checkPorts()
         let resumed = try plan.prepare()
         // Report unusable credential files once here, instead of in every node's log.
         _ = try CallCredentials(ofNode: try plan.firstConfiguration())
         var supervisor = DevSupervisor(
-            plan: plan, restart: restart, resumed: resumed, events: events)
+            plan: plan, restart: restart, resumed: resumed, output: output.output, events: events)
         try await supervisor.run()
+    }
+
+    private func makePlan(in directory: String) throws -> DevPlan {
+        let advertised = try advertisedAddresses()
+        func plan(port: Int) -> DevPlan {
+            DevPlan(
+                directory: directory, controllers: controllers, brokers: brokers,
+                logDirectories: logDirs,
+                network: DevNetwork(
+                    port: port, bindHost: bind, advertised: advertised,
+                    securityProtocol: securityProtocol), settings: settings)
+        }
+        let requested = plan(port: port)
+        guard port == 0 else { return requested }
+        // A resumed cluster keeps its ports, because the voters know each other by their addresses.
+        if let previous = DevClusterFile.previousPort(of: requested) { return plan(port: previous) }
+        return try DevPlan.onFreePorts(plan(port:))
     }
 
     private func absolutePath(_ path: String) throws(CommandFailure) -> String {

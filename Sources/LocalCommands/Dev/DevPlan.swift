@@ -12,7 +12,10 @@ struct DevPlan {
     struct Node: Sendable, Hashable {
         var role: NodeConfiguration.Role
         var id: Int32
-        var port: Int
+        /// The listener for other nodes.
+        var nodeListener: DevNetwork.Listener
+        /// Brokers only; may include `nodeListener`.
+        var clientListeners: [DevNetwork.Listener] = []
         /// Brokers only.
         var rack: String?
         /// `DIR/<role>-<id>`.
@@ -21,6 +24,12 @@ struct DevPlan {
         var logDirectories = 1
 
         var name: String { "\(role.rawValue) \(id)" }
+        /// All listeners, starting with `nodeListener`.
+        var listeners: [DevNetwork.Listener] {
+            [nodeListener] + clientListeners.filter { $0 != nodeListener }
+        }
+        /// The port of a controller, or of a broker's first client listener.
+        var port: Int { (clientListeners.first ?? nodeListener).bound.port }
         var dataDirectory: String { directory + "/data" }
         /// All log directories, starting with `dataDirectory`.
         var dataDirectories: [String] {
@@ -30,42 +39,41 @@ struct DevPlan {
         var configurationPath: String { directory + "/node.properties" }
     }
 
-    static let host = "127.0.0.1"
     /// Controller IDs start here; broker IDs start at 1.
     static let firstControllerID: Int32 = 1_001
-    /// The offset of the controller ports from the broker ports.
-    static let controllerPortOffset = 10_000
 
     let directory: String
     let controllers: [Node]
     let brokers: [Node]
     /// The `key=value` overrides for every node.
     let settings: [String]
-    let securityProtocol: SecurityProtocol
+    let network: DevNetwork
 
     init(
-        directory: String, controllers: Int, brokers: Int, logDirectories: Int = 1, port: Int,
-        securityProtocol: SecurityProtocol = .plaintext, settings: [String]
+        directory: String, controllers: Int, brokers: Int, logDirectories: Int = 1,
+        network: DevNetwork, settings: [String]
     ) {
         self.directory = directory
         self.settings = settings
-        self.securityProtocol = securityProtocol
+        self.network = network
         self.controllers = (0..<controllers).map { index in
             let id = Self.firstControllerID + Int32(index)
             return Node(
-                role: .controller, id: id, port: port + Self.controllerPortOffset + index,
+                role: .controller, id: id, nodeListener: network.controllerListener(index),
                 rack: nil, directory: "\(directory)/controller-\(id)")
         }
         self.brokers = (0..<brokers).map { index in
             let id = 1 + Int32(index)
             return Node(
-                role: .broker, id: id, port: port + index, rack: "r\(id)",
+                role: .broker, id: id, nodeListener: network.interBrokerListener(index),
+                clientListeners: network.clientListeners(index), rack: "r\(id)",
                 directory: "\(directory)/broker-\(id)", logDirectories: logDirectories)
         }
     }
 
     var nodes: [Node] { controllers + brokers }
-    var bootstrap: String { "\(Self.host):\(brokers.first?.port ?? 0)" }
+    /// The first broker's first advertised address.
+    var bootstrap: String { network.clientListeners(0)[0].advertised.description }
     var clusterFile: String { directory + "/cluster.json" }
 
     /// Loads the first node's configuration, whose security settings all nodes share.
@@ -74,16 +82,6 @@ struct DevPlan {
     func firstConfiguration() throws -> NodeConfiguration {
         try NodeConfiguration.load(
             file: nodes.first?.configurationPath, environment: processEnvironment(), overrides: [])
-    }
-
-    /// Throws if another process is listening on one of the nodes' ports.
-    func checkPorts() throws(CommandFailure) {
-        for node in nodes
-        where PortProbe.isInUse(Endpoint(host: Self.host, port: node.port)) {
-            throw CommandFailure(
-                "port \(node.port) for \(node.name) is already in use; "
-                    + "stop the process that uses it, or choose other ports with --port")
-        }
     }
 
     /// Writes every node's configuration and formats new directories.
@@ -123,7 +121,7 @@ struct DevPlan {
         let voters = VoterSet(
             controllers.map { node in
                 Voter(
-                    id: NodeID(node.id), directory: directories[node.id], host: Self.host,
+                    id: NodeID(node.id), directory: directories[node.id], host: DevNetwork.loopback,
                     port: node.port)
             })
         let first =
@@ -173,26 +171,23 @@ struct DevPlan {
 
     /// Validates and writes a node's configuration file.
     private func writeConfiguration(of node: Node) throws {
-        let servers = controllers.map { "\(Self.host):\($0.port)" }
+        let servers = controllers.map(\.nodeListener.advertised.description)
         // All nodes share one machine, so divide its cores among the brokers.
         let loops = max(1, availableCores() / max(1, brokers.count))
         var lines = [
             "# Written by `millrace dev` at every start.",
             "process.roles=\(node.role.rawValue)",
             "node.id=\(node.id)",
-            "listeners=\(securityProtocol.rawValue)://\(Self.host):\(node.port)",
             "controller.quorum.bootstrap.servers=\(servers.joined(separator: ","))",
             "log.dirs="
                 + node.dataDirectories.joined(separator: ",").replacing("\\", with: "\\\\"),
         ]
         if let rack = node.rack { lines.append("broker.rack=\(rack)") }
+        lines += listenerSettings(of: node)
         // A shared advertised address would send every client to the same node.
-        let managedKeys = Set(lines.map { $0.prefix { $0 != "=" } } + ["advertised.listeners"])
-        for setting in settings where managedKeys.contains(setting.prefix { $0 != "=" }) {
-            throw CommandFailure(
-                "--set \(setting): `millrace dev` sets \(setting.prefix { $0 != "=" }) for each node; "
-                    + "remove this option")
-        }
+        let managedKeys =
+            lines.dropFirst().map { String($0.prefix { $0 != "=" }) } + ["advertised.listeners"]
+        try rejectOverrides(of: managedKeys)
         lines.append("num.network.threads=\(loops)")
         // There is no DNS record or load balancer to wait for on one machine.
         if node.role == .controller { lines.append("broker.stabilization.ms=1000") }
@@ -205,5 +200,38 @@ struct DevPlan {
             lines.append(setting)
         }
         try writeAtomically(lines.joined(separator: "\n") + "\n", to: node.configurationPath)
+    }
+
+    private func listenerSettings(of node: Node) -> [String] {
+        func line(_ key: String, _ item: (DevNetwork.Listener) -> String) -> String {
+            key + "=" + node.listeners.map(item).joined(separator: ",")
+        }
+        let listeners = line("listeners") { "\($0.name)://\($0.bound)" }
+        guard node.listeners.count > 1 else { return [listeners] }
+        return [
+            listeners, line("advertised.listeners") { "\($0.name)://\($0.advertised)" },
+            line("listener.security.protocol.map") {
+                "\($0.name):\(network.securityProtocol.rawValue)"
+            },
+            "inter.broker.listener.name=\(node.nodeListener.name)",
+        ]
+    }
+
+    /// Throws if `--set` or the environment, which all nodes share, has one of these keys.
+    private func rejectOverrides(of keys: [String]) throws(CommandFailure) {
+        let environment = processEnvironment()
+        for key in keys {
+            let problem = "`millrace dev` sets \(key) for each node"
+            let advice =
+                key.hasSuffix("listeners") ? ", and use --bind, --port and --advertise" : ""
+            if let setting = settings.first(where: { $0.hasPrefix(key + "=") }) {
+                throw CommandFailure("--set \(setting): \(problem); remove this option\(advice)")
+            }
+            if let variable = NodeConfiguration.key(key)?.environmentVariable,
+                environment[variable] != nil
+            {
+                throw CommandFailure("\(variable): \(problem); unset this variable\(advice)")
+            }
+        }
     }
 }

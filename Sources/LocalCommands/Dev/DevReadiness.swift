@@ -25,7 +25,7 @@ struct DevReadiness {
             (try? CallCredentials(ofNode: try plan.firstConfiguration())) ?? CallCredentials()
         let clients = plan.controllers.map { node in
             RPCClient(
-                host: DevPlan.host, port: node.port,
+                host: DevNetwork.loopback, port: node.port,
                 eventLoop: MultiThreadedEventLoopGroup.singleton.next(), credentials: credentials,
                 logger: logger)
         }

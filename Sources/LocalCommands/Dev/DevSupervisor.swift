@@ -44,6 +44,7 @@ struct DevSupervisor {
     let plan: DevPlan
     let restart: Bool
     let resumed: Bool
+    let output: OutputFormat
     let events: Events
 
     /// The time that nodes have to shut down gracefully.
@@ -61,10 +62,11 @@ struct DevSupervisor {
     private static let stableUptime: Duration = .seconds(2)
     private let pipeForChildren: Int32
 
-    init(plan: DevPlan, restart: Bool, resumed: Bool, events: Events) {
+    init(plan: DevPlan, restart: Bool, resumed: Bool, output: OutputFormat, events: Events) {
         self.plan = plan
         self.restart = restart
         self.resumed = resumed
+        self.output = output
         self.events = events
         var ends: [Int32] = [-1, -1]
         if pipe(&ends) == 0 {
@@ -128,6 +130,9 @@ struct DevSupervisor {
                 isReady = true
                 restarts = [:]
                 printWelcome(observers)
+                if output == .json {
+                    StandardOutput.announce(DevClusterFile.json(plan, pids: pids).text())
+                }
             case .shutdownTimedOut: break
             }
         }
@@ -215,7 +220,7 @@ struct DevSupervisor {
 
     private func printWelcome(_ observers: [DevPlan.Node]) {
         let program = shellQuoted(CommandLine.arguments.first ?? "millrace")
-        let option = plan.brokers.first?.port == 9092 ? "" : " --bootstrap \(plan.bootstrap)"
+        let option = plan.bootstrap == "127.0.0.1:9092" ? "" : " --bootstrap \(plan.bootstrap)"
         announce(
             """
             Ready. Bootstrap address: \(plan.bootstrap)
@@ -227,23 +232,47 @@ struct DevSupervisor {
             Ctrl-C stops the cluster and keeps the data.
             """)
         if (try? plan.firstConfiguration().consoleEnabled) != false {
-            let scheme = plan.securityProtocol.usesTLS ? "https" : "http"
+            let scheme = plan.network.securityProtocol.usesTLS ? "https" : "http"
             announce("Web console: \(scheme)://\(plan.bootstrap)/console/")
         }
-        if plan.securityProtocol != .plaintext {
+        if plan.network.securityProtocol != .plaintext {
             announce("These commands need --profile, or --ca and credentials; see their --help.")
         } else if (try? plan.firstConfiguration().authorization) != .enforce {
-            announce(
-                "Security is disabled: every user of this machine has full access to the cluster.")
+            let who =
+                plan.network.isLocal
+                ? "every user of this machine" : "every client that can connect"
+            announce("Security is disabled: \(who) has full access to the cluster.")
         }
+        printListeners()
         for node in observers {
             announce(
                 "\(node.name) is an observer; to make it a voter, run:\n  \(program) quorum add-voter "
-                    + "\(node.id)@\(DevPlan.host):\(node.port)\(option)")
+                    + "\(node.id)@\(DevNetwork.loopback):\(node.port)\(option)")
         }
     }
 
+    private func printListeners() {
+        guard let broker = plan.brokers.first, broker.listeners.count > 1 else { return }
+        for listener in broker.clientListeners {
+            announce("Broker 1 listens on \(listener.bound), advertised as \(listener.advertised).")
+        }
+        announce(
+            plan.network.advertised.isEmpty
+                ? "If clients use another address, set it with --advertise or $MILLRACE_ADVERTISE."
+                : "Inside this machine or container, use --bootstrap \(broker.nodeListener.bound).")
+    }
+
     private func announce(_ text: String) {
-        StandardOutput.announce(text)
+        output.announce(text)
+    }
+}
+
+extension OutputFormat {
+    /// Prints a progress message; with JSON output it goes to standard error.
+    func announce(_ text: String) {
+        switch self {
+        case .text: StandardOutput.announce(text)
+        case .json: printError(text)
+        }
     }
 }

@@ -1,0 +1,35 @@
+import CommandSupport
+import Configuration
+import Glibc
+
+extension DevPlan {
+    /// With these first ports, all ports are below Linux's ephemeral range, so no outgoing connection takes one.
+    private static let firstPorts = 10_000..<22_000
+
+    /// Returns a plan whose ports are free, and claims them until this process exits.
+    ///
+    /// - Parameter plan: Creates the plan for a given first port.
+    static func onFreePorts(_ plan: (Int) -> DevPlan) throws(CommandFailure) -> DevPlan {
+        for port in firstPorts.shuffled().prefix(200) {
+            let candidate = plan(port)
+            let endpoints = candidate.nodes.flatMap(\.listeners).map(\.bound)
+            let claims = endpoints.compactMap { PortProbe.claim($0.port) }
+            if claims.count == endpoints.count, !endpoints.contains(where: PortProbe.isInUse) {
+                return candidate
+            }
+            for descriptor in claims { close(descriptor) }
+        }
+        throw CommandFailure("found no free ports; choose the first one with --port")
+    }
+
+    /// Throws if another process is listening on one of the nodes' ports.
+    func checkPorts() throws(CommandFailure) {
+        for node in nodes {
+            for listener in node.listeners where PortProbe.isInUse(listener.bound) {
+                throw CommandFailure(
+                    "port \(listener.bound.port) for \(node.name) is already in use; "
+                        + "stop the process that uses it, or choose other ports with --port")
+            }
+        }
+    }
+}
