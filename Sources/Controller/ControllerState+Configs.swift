@@ -30,9 +30,10 @@ extension ControllerState {
     /// The result includes the partition changes that follow from them.
     /// - Parameter isForced: whether the default `min.insync.replicas` may exceed the default replication factor.
     package func alterConfigs(
-        of resource: ConfigResource, _ alterations: [ConfigAlteration], isForced: Bool = false
+        of resource: ConfigResource, _ alterations: [ConfigAlteration], isForced: Bool = false,
+        controllers: Set<NodeID> = []
     ) throws(Failure) -> ControllerResult<Void> {
-        try image.checkExists(resource)
+        try image.checkExists(resource, controllers: controllers)
         var names: Set<String> = []
         var changes: [ConfigChange] = []
         for alteration in alterations {
@@ -265,7 +266,10 @@ extension ConfigDefinition {
 
 extension MetadataImage {
     /// Throws if the resource is a topic or broker that does not exist, or a group without an id.
-    package func checkExists(_ resource: ConfigResource) throws(Failure) {
+    /// - Parameter controllers: the nodes that have their own configs without being registered as brokers (KIP-919).
+    package func checkExists(_ resource: ConfigResource, controllers: Set<NodeID> = [])
+        throws(Failure)
+    {
         switch resource {
         case .topic(let name):
             if topicIDs[name] != nil { return }
@@ -273,7 +277,7 @@ extension MetadataImage {
                 .unknownTopicOrPartition,
                 "there is no topic '\(name)'; list them with: millrace topic list")
         case .broker(let id):
-            if brokers[id] != nil { return }
+            if brokers[id] != nil || controllers.contains(id) { return }
             throw Failure(.brokerIDNotRegistered, "broker \(id) is not registered")
         case .group(let name):
             if name.isEmpty { throw Failure(.invalidRequest, "the group id must not be empty") }

@@ -34,9 +34,10 @@ package struct ConfigEntry: Equatable, Sendable {
 extension MetadataImage {
     /// Returns the effective configs in the order of `names`, or all of them by name if it is empty.
     package func describeConfigs(
-        of resource: ConfigResource, names: [String] = [], options: ControllerOptions
+        of resource: ConfigResource, names: [String] = [], options: ControllerOptions,
+        controllers: Set<NodeID> = []
     ) throws(Failure) -> [ConfigEntry] {
-        try checkExists(resource)
+        try checkExists(resource, controllers: controllers)
         var definitions: [ConfigDefinition] = []
         for name in names {
             definitions.append(try ConfigDefinition.checked(name, for: resource))

@@ -153,7 +153,8 @@ package final class AdminService: @unchecked Sendable {
         _ call: ServiceCall<Void>
     ) {
         decide(call, validateOnly: validateOnly) { state, _ throws(Failure) in
-            let result = try state.alterConfigs(of: resource, alterations, isForced: isForced)
+            let result = try state.alterConfigs(
+                of: resource, alterations, isForced: isForced, controllers: quorumReplicas)
             // C19: unless forced, a config change must not take a writable partition below min ISR.
             if !isForced { try state.checkPartitionsStayWritable(after: result) }
             return result
@@ -164,8 +165,16 @@ package final class AdminService: @unchecked Sendable {
     func describeConfigs(
         of resource: ConfigResource, names: [String], _ call: ServiceCall<[ConfigEntry]>
     ) {
-        read(call) { [controller] image throws(Failure) in
-            try image.describeConfigs(of: resource, names: names, options: controller.options)
+        read(call) { [controller, quorumReplicas] image throws(Failure) in
+            try image.describeConfigs(
+                of: resource, names: names, options: controller.options, controllers: quorumReplicas
+            )
         }
+    }
+
+    /// The voters and observers of the metadata log.
+    private var quorumReplicas: Set<NodeID> {
+        let reported = quorum.reportedLevels
+        return Set(reported.voters.keys).union(reported.observers.keys)
     }
 }

@@ -157,7 +157,7 @@ extension KafkaAdmin {
         guard id != configuration.nodeID else { return }
         throw Failure(
             .invalidRequest,
-            "this is broker \(configuration.nodeID); send the request to broker \(id)")
+            "this is node \(configuration.nodeID); send the request to node \(id)")
     }
 
     // MARK: Altering
@@ -238,7 +238,9 @@ extension KafkaAdmin {
             }
             request.changes.append(change)
         }
-        guard !request.changes.isEmpty else { return try metadata.checkExists(resource) }
+        guard !request.changes.isEmpty else {
+            return try metadata.checkExists(resource, controllers: [configuration.nodeID])
+        }
         switch resource {
         case .topic(let name): (request.resourceType, request.resourceName) = (.topic, name)
         case .group(let name): (request.resourceType, request.resourceName) = (.group, name)

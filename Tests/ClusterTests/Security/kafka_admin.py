@@ -73,6 +73,10 @@ def controllers_serve_kafka_admin_clients(binary):
         assert errors(active, "DescribeCluster", 1, endpointType=1) == {OTHER_ENDPOINT}
         assert errors(broker, "DescribeCluster", 1, endpointType=2) == {OTHER_ENDPOINT}
         assert not errors(standby, "DescribeConfigs", 4, resourceType=4, resourceName=str(new))
+        for node, connection in (CONTROLLER, active), (new, standby):
+            assert not errors(
+                connection, "IncrementalAlterConfigs", 1, resourceType=8, resourceName=str(node), name="root", value="WARN")
+            assert re.search(r"log\.level +warn", cluster.run(f"config describe --broker {node}"))
 
         directory = re.search(r"directory.id=(\S+)", Path(f"data-{new}/meta.properties").read_text())[1]
         voter = {
