@@ -4,9 +4,9 @@ import io
 import re
 import struct
 
+from kafka.net.sasl.scram import ScramClient
 from kafka.protocol.schemas import StructField, load_json
 from kafka.record.default_records import DefaultRecordBatchBuilder
-from kafka.sasl.scram import ScramClient
 
 from secured import SecuredCluster, eventually
 
