@@ -192,6 +192,8 @@ extension KafkaAdmin {
                 others.append(change)
                 continue
             }
+            // A controller cannot reach the coordinator, and must fail before it stores the other changes.
+            _ = try services.broker()
             try config.set(change.scalarValue(), in: &settings)
             if change.operation == .set { onlyDeletes = false }
         }

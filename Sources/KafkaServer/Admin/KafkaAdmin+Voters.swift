@@ -18,6 +18,7 @@ extension KafkaAdmin {
             wire.directoryID = request.voterDirectoryID.description
             wire.host = listener.host
             wire.port = Int32(listener.port)
+            try await checkIsNew(wire, for: context.caller)
             let timeout = Duration.milliseconds(request.timeoutMilliseconds)
             let _: WireAddVoterResponse = try await sendToController(
                 "Quorum/AddVoter", wire, for: context.caller,
@@ -51,6 +52,18 @@ extension KafkaAdmin {
             .inconsistentClusterID,
             "this is cluster \(services.clusterID), not '\(id.truncated)'; check the bootstrap address"
         )
+    }
+
+    /// Reports a repeated addition as Kafka does; `Quorum/AddVoter` itself is idempotent.
+    private func checkIsNew(_ voter: WireAddVoterRequest, for caller: Caller) async throws(Failure)
+    {
+        let quorum: WireDescribeQuorumResponse = try await sendToController(
+            "Quorum/DescribeQuorum", WireDescribeQuorumRequest(), for: caller, as: .alterCluster)
+        if quorum.voters.contains(where: {
+            $0.id == voter.id && $0.directoryID == voter.directoryID
+        }) {
+            throw Failure(.duplicateVoter, "controller \(voter.id) is a voter already")
+        }
     }
 
     /// Chooses the listener on which the other voters reach a new one; a voter has one address.
