@@ -63,7 +63,7 @@ struct KafkaTopicCreation: Sendable {
     ) async -> Kafka.CreateTopics.Response.Topic {
         var entry = Kafka.CreateTopics.Response.Topic(name: topic.name, configs: [])
         do {
-            if isRepeated { throw Failure.repeatedTopic }
+            if isRepeated { throw Failure.repeatedResource }
             try admin.services.cluster.authorize(.createTopic(topic.name), of: caller)
             if !validateOnly { try quota.check() }
             let created = try await admin.services.cluster.createTopic(
@@ -120,9 +120,9 @@ struct KafkaTopicCreation: Sendable {
 }
 
 extension Failure {
-    /// The error for a topic that one request creates, deletes or extends twice; neither entry takes effect.
-    static var repeatedTopic: Failure {
-        Failure(.invalidRequest, "the request has a duplicate of this topic; list each topic once")
+    /// The error for a topic or config resource that one request changes twice; neither entry takes effect.
+    static var repeatedResource: Failure {
+        Failure(.invalidRequest, "the request has a duplicate of this resource; list each one once")
     }
 
     /// The error for a whole request that would create too many partitions, as in Kafka; `nil` within the limit.

@@ -59,10 +59,14 @@ extension KafkaAdmin {
         _ request: Kafka.IncrementalAlterConfigs.Request, _ context: KafkaContext
     ) async -> Kafka.IncrementalAlterConfigs.Response {
         var response = Kafka.IncrementalAlterConfigs.Response()
+        let repeated = request.resources.repeatedKeys { "\($0.resourceType) \($0.resourceName)" }
         for resource in request.resources where !Task.isCancelled {
             var entry = Kafka.IncrementalAlterConfigs.Response.Resource(
                 resourceType: resource.resourceType, resourceName: resource.resourceName)
             do throws(Failure) {
+                if repeated.contains("\(resource.resourceType) \(resource.resourceName)") {
+                    throw .repeatedResource
+                }
                 let named = try KafkaConfigResource(resource.resourceType, resource.resourceName)
                 let changes = try resource.configs.map { config throws(Failure) in
                     try WireConfigAlteration(config)
@@ -82,10 +86,14 @@ extension KafkaAdmin {
         _ request: Kafka.AlterConfigs.Request, _ context: KafkaContext
     ) async -> Kafka.AlterConfigs.Response {
         var response = Kafka.AlterConfigs.Response()
+        let repeated = request.resources.repeatedKeys { "\($0.resourceType) \($0.resourceName)" }
         for resource in request.resources where !Task.isCancelled {
             var entry = Kafka.AlterConfigs.Response.Resource(
                 resourceType: resource.resourceType, resourceName: resource.resourceName)
             do throws(Failure) {
+                if repeated.contains("\(resource.resourceType) \(resource.resourceName)") {
+                    throw .repeatedResource
+                }
                 let named = try KafkaConfigResource(resource.resourceType, resource.resourceName)
                 try await alter(
                     named, replacement(of: named, by: resource.configs),

@@ -55,7 +55,7 @@ extension KafkaAdmin {
                     try services.cluster.authorize(
                         .deleteTopic(name, isNamed: topic.topicID == .zero), of: caller)
                 }
-                if repeated.contains(known?.name ?? topic.key) { throw Failure.repeatedTopic }
+                if repeated.contains(known?.name ?? topic.key) { throw Failure.repeatedResource }
                 guard topic.topicID == .zero ? topic.name != nil : (topic.name ?? "").isEmpty else {
                     throw Failure(.invalidRequest, "specify either the topic's name or its id")
                 }
@@ -114,7 +114,7 @@ extension KafkaAdmin {
         for topic in request.topics.withoutRepetition(by: { $0.name }) where !Task.isCancelled {
             var entry = Kafka.CreatePartitions.Response.Result(name: topic.name)
             do throws(Failure) {
-                if repeated.contains(topic.name) { throw Failure.repeatedTopic }
+                if repeated.contains(topic.name) { throw Failure.repeatedResource }
                 if let limitError { throw limitError }
                 if !request.validateOnly { try quota.check() }
                 var growth = WireCreatePartitionsRequest()

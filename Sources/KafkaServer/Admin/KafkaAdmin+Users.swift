@@ -55,7 +55,7 @@ extension KafkaAdmin {
         }
         for addition in additions {
             guard let mechanism = ScramMechanism(rawValue: addition.mechanism),
-                addition.saltedPassword.readableBytes == mechanism.hashBytes
+                addition.saltedPassword.readableBytes > 0
             else {
                 throw Failure(
                     .unacceptableCredential,

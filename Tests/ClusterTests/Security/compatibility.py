@@ -76,6 +76,10 @@ def check_topics(send):
     moves = [{"partition_index": index, "replicas": replicas} for index, replicas in enumerate([[], [7], [1]])]
     response = send("AlterPartitionReassignments", 0, timeout_ms=0, topics=[{"name": "t", "partitions": moves}])
     assert errors(response["responses"][0]["partitions"]) == [INVALID_ASSIGNMENT, INVALID_ASSIGNMENT, 0]
+    change = {"name": "segment.ms", "config_operation": 0, "value": "100000"}
+    for api in "AlterConfigs", "IncrementalAlterConfigs":
+        resources = [{"resource_type": 2, "resource_name": "t", "configs": [change]}] * 2
+        assert set(errors(send(api, 0, resources=resources, validate_only=False)["responses"])) == {INVALID_REQUEST}
     resource = {"resource_type": 2, "resource_name": "t", "configuration_keys": ["retention.ms", "segment.ms"]}
     configs = send("DescribeConfigs", 0, resources=[resource])["results"][0]["configs"]
     assert {config["name"]: config["is_default"] for config in configs} == {"retention.ms": False, "segment.ms": True}
@@ -183,10 +187,12 @@ def check_rejections(cluster):
 
 
 def old_versions_and_rejections_match_kafka(binary):
-    with SecuredCluster(binary, brokers=[1], **{"transaction.state.log.num.partitions": 1}) as cluster:
+    with SecuredCluster(binary, brokers=[1]) as cluster:
         cluster.run("user create a", text="b\n")
         cluster.run("acl add --user a --allow describe --topic t")
         send = Client(cluster.connect("SSL", 1, "admin"))
+        credential = {"name": "c", "mechanism": 1, "iterations": 4096, "salt": b"s", "salted_password": b"any length"}
+        assert errors(send("AlterUserScramCredentials", 0, deletions=[], upsertions=[credential])["results"]) == [0]
         check_topics(send)
         check_offsets(send)
         check_transactions(send)
