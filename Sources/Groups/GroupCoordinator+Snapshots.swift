@@ -44,15 +44,15 @@ extension GroupCoordinator {
         else { return }
         let members = consumers[name]?.members ?? classics[name]?.members ?? [:]
         let classic = classics[name]?.protocolInfo
-        // Version 3 adds only the instance id, and older tools cannot read it.
-        let version: Int16 = group.members.contains { $0.instance != nil } ? 3 : 2
+        // Later versions add only a timestamp and the instance id, and Burrow 1.2 cannot read them.
+        let version: Int16 = group.members.contains { $0.instance != nil } ? 3 : 1
         var value = KafkaFieldWriter()
         value.write(version)
         value.write(nullable: classic?.protocolType ?? ConsumerProtocol.type)
         value.write(group.epoch)
         value.write(nullable: members.isEmpty ? nil : group.assignor)
         value.write(nullable: members.isEmpty ? nil : classic?.leader)
-        value.write(context.wallClock)
+        if version >= 2 { value.write(context.wallClock) }
         value.writeCount(group.members.count)
         for member in group.members {
             value.write(member.id)

@@ -95,7 +95,7 @@ import Testing
         let one = try beat(&groups, "one", 0)
         let two = try beat(&groups, "two", 0)
         let kept = try #require(try beat(&groups, "one", one.epoch).assignment).map(\.partition)
-        _ = try beat(&groups, "one", one.epoch, owned: kept)
+        let revoked = try beat(&groups, "one", one.epoch, owned: kept)
         // The second member is assigned a partition but loses the response; then the partition is reassigned.
         let lost = try beat(&groups, "two", two.epoch, owned: [])
         #expect(lost.assignment?.count == 1)
@@ -103,6 +103,6 @@ import Testing
         #expect(groups.state == .reconciling)
         // Omitting the owned partitions means that they are unchanged.
         _ = try beat(&groups, "two", lost.epoch)
-        #expect(try beat(&groups, "one", one.epoch).assignment?.count == 2)
+        #expect(try beat(&groups, "one", revoked.epoch).assignment?.count == 2)
     }
 }

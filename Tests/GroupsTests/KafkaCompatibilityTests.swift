@@ -145,7 +145,8 @@ extension TestGroups {
             var value = KafkaFieldReader(bytes)
             let version = try value.readInt16()
             _ = try (value.readString(), value.readInt32())
-            _ = try (value.readOptionalString(), value.readOptionalString(), value.readInt64())
+            _ = try (value.readOptionalString(), value.readOptionalString())
+            if version >= 2 { _ = try value.readInt64() }
             var ids: [String] = []
             for _ in 0..<(try value.readInt32()) {
                 ids.append(try value.readString())
