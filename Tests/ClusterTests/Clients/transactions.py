@@ -1,8 +1,8 @@
 """Tests transactions and share groups with unmodified Kafka clients: transactions.py BOOTSTRAP"""
 
 import asyncio
-import socket
 import contextlib
+import socket
 import sys
 import time
 from pathlib import Path
