@@ -49,6 +49,8 @@ extension ClusterTests {
                 try await cluster.stop()
                 try? files.removeItem(atPath: data + ".old/t-0")
                 try files.moveItem(atPath: data + "/t-0", toPath: data + ".old/t-0")
+                // The old marker says that the topic has no producer state.
+                try files.removeItem(atPath: data + ".old/.clean-shutdown")
                 try files.removeItem(atPath: data)
                 try files.moveItem(atPath: data + ".old", toPath: data)
                 try await cluster.start()
