@@ -144,8 +144,10 @@ package struct DevCommand: AsyncParsableCommand {
         DevClusterFile.awaitOrphans(of: plan)
         try plan.checkPorts()
         let resumed = try plan.prepare()
-        // Report unusable credential files once here, instead of in every node's log.
-        _ = try CallCredentials(ofNode: try plan.firstConfiguration())
+        // Report unusable credential files and ignored settings here, because a container shows no node's log.
+        let configuration = try plan.firstConfiguration()
+        _ = try CallCredentials(ofNode: configuration)
+        for notice in configuration.notices { printError("millrace: \(notice)") }
         var supervisor = DevSupervisor(
             plan: plan, restart: restart, resumed: resumed, output: output.output, events: events)
         try await supervisor.run()
