@@ -271,7 +271,7 @@ final class BrokerComponents: @unchecked Sendable {
         }
         try await applied.futureResult.get()
         let connectionLimits = DynamicConnectionLimits(
-            Array(listeners.values), configuration: configuration, logger: logger.of(.connections))
+            listeners, configuration: configuration, logger: logger.of(.connections))
         // Logs that are not in the image are quarantined, so the image must be caught up first.
         try await control.submit {
             [metadata, replicas, coordinators, lifecycle, load, checks, metricsCollector, security]

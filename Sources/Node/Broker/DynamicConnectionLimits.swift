@@ -8,14 +8,14 @@ import Synchronization
 
 /// Applies the dynamic `max.connections*` configs to a broker's listeners.
 final class DynamicConnectionLimits: Sendable {
-    private let listeners: [Listener]
+    private let listeners: [String: Listener]
     private let configuration: NodeConfiguration
     private let logger: Logger
     private let latest: Mutex<PortLimits>
     /// Resolves the host names of overrides, which blocks; one thread keeps the changes in order.
     private let resolver = WorkerPool(name: "host-resolver", threads: 1)
 
-    init(_ listeners: [Listener], configuration: NodeConfiguration, logger: Logger) {
+    init(_ listeners: [String: Listener], configuration: NodeConfiguration, logger: Logger) {
         self.listeners = listeners
         self.configuration = configuration
         self.logger = logger
@@ -35,10 +35,15 @@ final class DynamicConnectionLimits: Sendable {
             return limits == old ? nil : limits
         }
         guard let changed else { return }
-        resolver.run { [listeners, logger] in
-            for listener in listeners {
+        resolver.run { [listeners, configuration, logger] in
+            // A listener's own limit takes precedence over the dynamic one.
+            var general = configuration
+            general.maxConnections = changed.maxConnections
+            for (name, listener) in listeners {
+                var limits = changed
+                limits.maxConnections = general.forListener(name).maxConnections
                 do {
-                    try listener.limitConnections(to: changed)
+                    try listener.limitConnections(to: limits)
                 } catch {
                     logger.warning("ignored a connection limit", metadata: ["reason": "\(error)"])
                 }
