@@ -34,7 +34,10 @@ public struct BrokerAddress: Hashable, Sendable, CustomStringConvertible {
         var addresses: [BrokerAddress] = []
         for entry in text.split(separator: ",") {
             let trimmed = entry.trimmingSpaces()
-            guard let address = BrokerAddress(trimmed) else {
+            // Kafka's clients ignore a listener name, as in PLAINTEXT://host:9092.
+            let rest = trimmed.drop { $0.isUppercase || $0.isNumber || $0 == "_" || $0 == "-" }
+            guard let address = BrokerAddress(rest.hasPrefix("://") ? rest.dropFirst(3) : trimmed)
+            else {
                 throw .invalidArgument(
                     "'\(trimmed)' in the bootstrap list is not host:port; use the format"
                         + " 127.0.0.1:9092,127.0.0.1:9093")

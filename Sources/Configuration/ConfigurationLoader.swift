@@ -22,6 +22,13 @@ struct ConfigurationLoader {
         } catch {
             problems.append(error)
         }
+        // Kafka applies this key on brokers, so its controllers' files often lack it.
+        if configuration.role == .broker, let origin = configuration.origins["min.insync.replicas"],
+            entries.contains(where: { NodeConfiguration.definition(of: $0.key) == nil })
+        {
+            configuration.notices.append(
+                "\(origin): controllers apply min.insync.replicas; set it there too")
+        }
         configuration.deriveDefaults()
         problems += configuration.problems(ignoring: rejected)
     }

@@ -132,7 +132,11 @@ package final class AdminService: @unchecked Sendable {
     }
 
     func deleteTopic(named name: String, id: TopicID?, _ call: ServiceCall<TopicID>) {
-        decide(call) { state, _ throws(Failure) in try state.deleteTopic(named: name, id: id) }
+        decide(call) { state, _ throws(Failure) in
+            // A forwarded request is not authorized again, and the forwarding node may allow deletions.
+            try authorizer.requireTopicDeletionEnabled()
+            return try state.deleteTopic(named: name, id: id)
+        }
     }
 
     /// Recreates a topic from the stray logs on brokers.

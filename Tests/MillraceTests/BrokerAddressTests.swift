@@ -4,7 +4,7 @@ import Testing
 
 @Suite struct BrokerAddressTests {
     @Test func readsNamesAndAddresses() throws {
-        let list = try BrokerAddress.list("localhost:9092, [::1]:9093,10.0.0.1:1")
+        let list = try BrokerAddress.list("localhost:9092, [::1]:9093,SASL_SSL://10.0.0.1:1")
         #expect(
             list == [
                 BrokerAddress(host: "localhost", port: 9092),

@@ -30,6 +30,13 @@ extension KafkaTranslator {
                 : .refused(
                     "Millrace can't run Java classes; replace it with `millrace user create`, "
                         + "ssl.principal.mapping.rules or sasl.oauthbearer.jwks.endpoint.url")
+        case "sasl.mechanism": return .notNeeded("only clients use this key")
+        case "security.protocol":
+            return listenerNames.contains {
+                securityProtocol(of: $0).rawValue == value.uppercased()
+            }
+                ? .notNeeded("only clients use this key")
+                : .refused("only clients use this key; select the protocol in listeners")
         case "sasl.jaas.config": return translateLoginModule(value)
         case "opts" where value.contains("java.security.auth.login.config"):
             return .dropped(

@@ -23,6 +23,15 @@ package enum AdminOperation: Sendable {
 }
 
 extension Authorizer {
+    /// Enforces this node's `delete.topic.enable`, which binds all principals.
+    package func requireTopicDeletionEnabled() throws(Failure) {
+        guard !allowsTopicDeletion else { return }
+        throw Failure(
+            .topicDeletionDisabled,
+            "topic deletion is disabled; to allow it, restart the nodes with delete.topic.enable=true"
+        )
+    }
+
     /// X6: the one place that states the permissions of administrative operations.
     package func require(_ operation: AdminOperation, of caller: Caller) throws(Failure) {
         switch operation {
@@ -30,13 +39,7 @@ extension Authorizer {
             try requireCreation(ofTopic: name, of: caller)
         case .deleteTopic(let name, let isNamed):
             try require(.delete, .topic(name), isNamed: isNamed, of: caller)
-            // Both the node that the client called and the active controller check this.
-            guard allowsTopicDeletion else {
-                throw Failure(
-                    .topicDeletionDisabled,
-                    "topic deletion is disabled; to allow it, restart the nodes with delete.topic.enable=true"
-                )
-            }
+            try requireTopicDeletionEnabled()
         case .createPartitions(let topic):
             try require(.alter, .topic(topic), of: caller)
         case .describeConfigs(let topic):

@@ -453,14 +453,14 @@ def kafka_configuration_files_keep_their_protections(binary):
         return result.stdout + result.stderr
 
     cluster = SecuredCluster(binary, [1], **{
-        "listener.name.ssl.ssl.client.auth": "required", "num.io.threads": 8,
+        "listener.name.ssl.ssl.client.auth": "required", "num.io.threads": 8, "delete.topic.enable": "false",
         "listener.security.protocol.map": "PLAINTEXT:SASL_PLAINTEXT",
         "listener.name.plaintext.sasl.enabled.mechanisms": "PLAIN",
         "listener.name.sasl_ssl.sasl.enabled.mechanisms": "OAUTHBEARER"})
     Path("server.properties").write_text(
         Path("1.properties").read_text().replace("PLAINTEXT://127.0.0.1", "PLAINTEXT://").replace(
             "authorization=enforce", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
-        + f"delete.topic.enable=false\ninter.broker.listener.name=SSL\nadvertised.listeners={cluster.address('PLAINTEXT')}\n")
+        + f"inter.broker.listener.name=SSL\nadvertised.listeners={cluster.address('PLAINTEXT')}\n")
     imported = run("config import server.properties")
     assert imported.returncode == 0 and re.search(r"num.io.threads +not needed", imported.stderr), imported.stderr
     Path("1.properties").write_text(imported.stdout)
@@ -494,6 +494,13 @@ def kafka_configuration_files_keep_their_protections(binary):
         for properties in keystores.client_properties("admin"):
             assert "orders" in (output := list_topics("SSL", properties)), output
             assert "password" in list_topics("SSL", properties.replace("changeit", "wrong"))
+
+        # The controller's setting also binds a broker that allows deletions.
+        Path("1.properties").write_text(imported.stdout.replace("delete.topic.enable=false", ""))
+        cluster.nodes[1].kill()
+        cluster.nodes[1].wait()
+        cluster.start(1)
+        assert "delete.topic.enable" in cluster.run("topic delete orders", code=1)
 
 
 def denials_can_be_logged_only(binary):
