@@ -11,7 +11,8 @@ package enum MetadataFeatures {
     ///
     /// - 6: the level of release 0.9.0.
     /// - 7: pinned partitions, share group state in pages, the owners of topics, groups and transactional ids,
-    ///   principals that differ only in Unicode normalization, the salt key for unknown users, and more kinds of quotas.
+    ///   principals that differ only in Unicode normalization, the salt key for unknown users, more kinds of quotas,
+    ///   and Kafka's configs.
     ///
     /// Records of lower levels are still replayed, because the log of an upgraded cluster may begin with them.
     package static let supported: ClosedRange<Int32> = 6...7

@@ -114,13 +114,13 @@ struct ReplicaSettingsTests {
             guard case .create(let range) = settings.rule(at: now) else { return nil }
             return range
         }
-        #expect(range(.max, .max, at: 1_000) == 0...Int64.max)
-        #expect(range(.max, 5, at: 1_000) == 0...1_005)
+        #expect(range(.max, .max, at: 1_000) == (1_000 - Int64.max)...Int64.max)
+        #expect(range(.max, 5, at: 1_000) == (1_000 - Int64.max)...1_005)
         #expect(range(5, 5, at: 1_000) == 995...1_005)
         #expect(range(0, 0, at: .max) == Int64.max...Int64.max)
         // A clock before 1970.
-        #expect(range(.max, 5, at: -1_000) == 0...0)
-        #expect(range(.max, 5, at: .min) == 0...0)
+        #expect(range(.max, 5, at: -1_000) == Int64.min...Int64(-995))
+        #expect(range(.max, 5, at: .min) == Int64.min...(Int64.min + 5))
     }
 
     @Test func aFollowerAcceptsABatchOfAnySize() async throws {
