@@ -101,12 +101,12 @@ import Testing
             meter.count(bytesIn: 1_000, bytesOut: 0, now: now)
             meter.count(bytesIn: 0, bytesOut: 500, now: now)
             guard second % 5 == 0 else { continue }
-            meter.sample(now: now, atLeast: .seconds(2))
+            meter.sample(now: now, minInterval: .seconds(2))
             #expect(meter.rates == PartitionLoad(bytesIn: 1_000, bytesOut: 500, requests: 2))
         }
         for _ in 0..<12 {
             now = now + .seconds(5)
-            meter.sample(now: now, atLeast: .seconds(2))
+            meter.sample(now: now, minInterval: .seconds(2))
         }
         // A minute later.
         #expect((300...450).contains(meter.rates?.bytesIn ?? 0))
