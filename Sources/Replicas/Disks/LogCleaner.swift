@@ -1,5 +1,6 @@
 import Configuration
 import Essentials
+import Glibc
 import Logging
 import Metadata
 import NIOCore
@@ -305,6 +306,9 @@ extension LogCleaner.Options {
         apply(Settings.all.cleanerThreads, to: &options.threads)
         apply(Settings.all.cleanerBackoff, to: &options.backoff)
         apply(Settings.all.cleanerDedupeBufferSize, to: &options.dedupeBufferBytes)
+        // A map that can't be allocated would crash every broker, and again after each restart.
+        let memory = sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE))
+        options.dedupeBufferBytes = min(options.dedupeBufferBytes, max(dedupeBufferBytes, memory / 4))
         apply(Settings.all.cleanerMaxBytesPerSecond, to: &options.maxBytesPerSecond)
         apply(Settings.all.producerIDExpiration, to: &options.producerRetention)
         return options

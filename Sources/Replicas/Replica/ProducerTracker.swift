@@ -137,6 +137,11 @@ package struct ProducerTracker: ReplicaComponent {
     func expire(now: MonotonicTime) {
         replica.producerState.rejected.expire(now: now)
         evict(now: now)
+        let expiration = environment.limits.producerExpiration
+        if let old = replica.producerState.expiry, old.expiration != expiration {
+            // The config has changed. With offset 0 as the first mark, every producer gets the whole new period.
+            replica.producerState.expiry = ProducerExpiry(expiration: expiration, end: 0, now: now)
+        }
         guard var expiry = replica.producerState.expiry, now >= expiry.nextPass, let log else {
             return
         }

@@ -41,6 +41,11 @@ package struct ReplicaSettings: Equatable, Sendable {
         log.segmentAge = topic.segmentAge
         log.maxIndexBytes = topic.segmentIndexBytes
         log.indexIntervalBytes = topic.indexIntervalBytes
+        if InternalTopics.contains(name) {
+            // A tiny default would give every commit its own segment, which compaction could not merge.
+            log.segmentBytes = topic.segmentBytes
+            log.maxIndexBytes = max(log.maxIndexBytes, 1_024)
+        }
         // With other flush policies few appends are synced, and no write waits for a sync.
         log.zeroFillThreshold = topic.flushPolicy == .commit ? 64 << 10 : nil
         self.log = log

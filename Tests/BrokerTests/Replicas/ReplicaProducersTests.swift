@@ -156,6 +156,23 @@ struct ReplicaProducersTests {
         }
     }
 
+    @Test func aChangedExpirationAppliesToOpenLogs() async throws {
+        try await ReplicaCluster.run(brokers: [1]) { cluster in
+            _ = try cluster.createTopic("t", replicas: [1])
+            _ = try await cluster.produce(batch(sequence: 0, ["a"]), to: "t", at: 1)
+            let replica = try #require(try cluster.manager(1).replica(topic: "t", partition: 0))
+            let change = ConfigChange(
+                resource: .clusterDefault, name: "producer.id.expiration.ms", value: "1000")
+            cluster.commit([.config(change)])
+            try await cluster.eventually("the producer has expired") {
+                try await replica.eventLoop.submit {
+                    replica.producers.expire(now: replica.shard.now)
+                    return replica.log?.producerStates.producers.isEmpty == true
+                }.get()
+            }
+        }
+    }
+
     @Test func onlyContinuouslyIdleProducersExpire() {
         let start = MonotonicTime.zero + .seconds(1_000_000)
         var expiry = ProducerExpiry(expiration: .seconds(800), end: 50, now: start)

@@ -108,6 +108,26 @@ struct ReplicaSettingsTests {
         #expect(settings().retention == nil)
     }
 
+    @Test func tinyDefaultSegmentsDoNotApplyToInternalTopics() {
+        var image = MetadataImage()
+        image.configs[.clusterDefault] = ["internal.segment.bytes": "1", "segment.index.bytes": "4"]
+        var config = LogConfig()
+        ReplicaSettings(
+            image: image, topic: InternalTopics.consumerOffsets,
+            state: PartitionState(replicas: [1], isr: [1], leader: 1), node: .defaults
+        ).apply(to: &config)
+        #expect(config.segmentBytes == LogConfig().segmentBytes)
+        #expect(config.maxIndexBytes == 1_024)
+    }
+
+    @Test func aDynamicDedupeBufferIsLimitedByTheMachinesMemory() {
+        var image = MetadataImage()
+        image.configs[.clusterDefault] = ["log.cleaner.dedupe.buffer.size": String(Int.max)]
+        let options = LogCleaner.Options(NodeConfiguration.defaults)
+        let bytes = options.overridden(by: image, for: 1).dedupeBufferBytes
+        #expect(bytes >= options.dedupeBufferBytes && bytes < Int.max)
+    }
+
     @Test func timestampLimitsDoNotOverflow() {
         func range(_ before: Int64, _ after: Int64, at now: Int64) -> ClosedRange<Int64>? {
             let settings = TimestampSettings(beforeMax: before, afterMax: after)
