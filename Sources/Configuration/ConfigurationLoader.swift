@@ -135,6 +135,13 @@ struct ConfigurationLoader {
         let all = ListenerKey.restoringNames(in: variables + entries)
         let translator = KafkaTranslator(all, role: nil)
         let problem = "KAFKA_* variables are not read if there is a configuration file"
+        let displaced = KafkaTranslator(variables, role: nil)
+        let protocols = configuration.securityProtocols.values
+        let weakensListeners = displaced.listenerNames.contains { name in
+            let wanted = displaced.securityProtocol(of: name)
+            return wanted.usesTLS && !protocols.contains(where: \.usesTLS)
+                || wanted.requiresSASL && !protocols.contains(where: \.requiresSASL)
+        }
         for entry in all.prefix(variables.count) {
             let translation = translator.translate(entry)
             let isApplied = (translation?.settings ?? [entry.key: entry.value]).allSatisfy {
@@ -143,8 +150,9 @@ struct ConfigurationLoader {
                 let scope = configuration.forListener(ListenerKey(name)?.listener ?? "")
                 return scope.text(of: key) == key.canonical(value)
             }
-            if isApplied, translation?.needsOperator != true { continue }
-            if KafkaKeys.restrictsClients(entry) {
+            let isWeakened = weakensListeners && entry.key == "listeners"
+            if isApplied, !isWeakened, translation?.needsOperator != true { continue }
+            if isWeakened || KafkaKeys.restrictsClients(entry) {
                 problems.append(
                     .conflict(
                         at: entry.origin, problem: "\(entry.key) would be lost, because \(problem)",

@@ -91,6 +91,23 @@ import Testing
         #expect(problems(broker + "delete.topic.enable=false", environment) == "")
     }
 
+    @Test(arguments: ["SSL://:1", "SASL_PLAINTEXT://:1"])
+    func aFileDoesNotDisplaceASecureListenerWithPlaintext(listener: String) {
+        #expect(problems(broker, ["KAFKA_LISTENERS": listener]).contains("would be lost"))
+        #expect(problems(broker + secured, ["KAFKA_LISTENERS": listener]) == "")
+    }
+
+    @Test func importLosesNoVariableBecauseOfItsSyntax() throws {
+        let name = "KAFKA_AUTHORIZER_CLASS_NAME"
+        for line in ["ENV \(name)=\(authorizer)", "'\(name)': \(authorizer)"] {
+            #expect(try load(imported(broker + line)).authorization == .enforce)
+        }
+        for line in ["ENV \(name) \(authorizer)", "- \(name): \(authorizer)"] {
+            let result = try imported(broker + line)
+            #expect(problems(result) != "")
+        }
+    }
+
     @Test func aCombinedNodeIsSplitIntoTwoProcesses() throws {
         let text = """
             KAFKA_NODE_ID: 1

@@ -73,11 +73,17 @@ package struct KafkaImport: Sendable {
             return isQuoted ? String(text.dropFirst().dropLast()) : text
         }
         var entry = ConfigurationEntry(line, path: path)
-        if ["export", "-"].contains(line.key) {
+        if ["export", "-", "ENV"].contains(line.key) {
             entry = ConfigurationEntry(argument: unquoted(line.value)) ?? entry
         }
         guard entry.key.allSatisfy({ !$0.isLowercase && $0 != "." }) else { return entry }
-        return KafkaEnvironment.entries(in: [entry.key: unquoted(entry.value)]).first
+        // A line that names a variable in another syntax is refused as an unknown key, so that it is not lost.
+        let name = unquoted(entry.key)
+        let isUnparsed = ["-", "ENV"].contains(name) && entry.value.contains("KAFKA_")
+        if isUnparsed {
+            return ConfigurationEntry(key: name, value: "[hidden]", origin: entry.origin)
+        }
+        return KafkaEnvironment.entries(in: [name: unquoted(entry.value)]).first
     }
 
     private mutating func translate(_ entries: [ConfigurationEntry]) {

@@ -308,7 +308,8 @@ extension LogCleaner.Options {
         apply(Settings.all.cleanerDedupeBufferSize, to: &options.dedupeBufferBytes)
         // A map that can't be allocated would crash every broker, and again after each restart.
         let memory = sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE))
-        options.dedupeBufferBytes = min(options.dedupeBufferBytes, max(dedupeBufferBytes, memory / 4))
+        options.dedupeBufferBytes = min(
+            options.dedupeBufferBytes, max(dedupeBufferBytes, memory / 4))
         apply(Settings.all.cleanerMaxBytesPerSecond, to: &options.maxBytesPerSecond)
         apply(Settings.all.producerIDExpiration, to: &options.producerRetention)
         return options

@@ -110,7 +110,9 @@ struct ReplicaSettingsTests {
 
     @Test func tinyDefaultSegmentsDoNotApplyToInternalTopics() {
         var image = MetadataImage()
-        image.configs[.clusterDefault] = ["internal.segment.bytes": "1", "segment.index.bytes": "4"]
+        image.configs[.clusterDefault] = [
+            "internal.segment.bytes": "1", "segment.index.bytes": "4",
+        ]
         var config = LogConfig()
         ReplicaSettings(
             image: image, topic: InternalTopics.consumerOffsets,
