@@ -1,6 +1,7 @@
 import Essentials
 import NIOCore
 package import RPC
+import Synchronization
 
 /// gRPC server reflection, with which tools such as grpcurl discover the public API.
 ///
@@ -33,6 +34,11 @@ package struct ReflectionService: Sendable {
     private static let maxRequestBytes = 1 << 10
     /// A stream fails if it sends a request while this many bytes of its responses are unsent.
     private static let maxQueuedBytes = 1 << 20
+    /// A node serves 200 requests per second, in bursts of up to 1,000.
+    private static let requestCost = Duration.milliseconds(5)
+    private static let maxDebt = Duration.seconds(5)
+    /// Quotas count a stream only once, and a single read from a socket can hold enough requests to stall its event loop.
+    private static let rateLimit = Mutex(TokenBucket())
 
     /// The first component of every path that this node serves, which for a method is its service.
     private let served: Set<String>
@@ -55,12 +61,21 @@ package struct ReflectionService: Sendable {
         }
     }
 
+    private static func admitRequest() -> Bool {
+        let now = SystemClock.now
+        return rateLimit.withLock { bucket in
+            guard bucket.debt(now: now) < maxDebt else { return false }
+            bucket.take(requestCost, now: now)
+            return true
+        }
+    }
+
     private func handle(_ request: ByteBuffer, of call: ServerCall) {
-        guard call.queuedBytes < Self.maxQueuedBytes else {
+        guard call.queuedBytes < Self.maxQueuedBytes, Self.admitRequest() else {
             return call.fail(
                 Failure(
                     status: .resourceExhausted,
-                    "too many reflection responses are unread; read them before sending more requests"
+                    "too many reflection requests; retry later, and read each response before the next request"
                 ))
         }
         var host = ByteBuffer()
