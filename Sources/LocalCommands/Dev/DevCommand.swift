@@ -165,9 +165,8 @@ package struct DevCommand: AsyncParsableCommand {
         }
         let requested = plan(port: port)
         guard port == 0 else { return requested }
-        // A resumed cluster keeps its ports, because the voters know each other by their addresses.
-        if let previous = DevClusterFile.previousPort(of: requested) { return plan(port: previous) }
-        return try DevPlan.onFreePorts(plan(port:))
+        return try DevPlan.onFreePorts(
+            preferring: DevClusterFile.previousPort(of: requested), plan(port:))
     }
 
     private func absolutePath(_ path: String) throws(CommandFailure) -> String {

@@ -8,9 +8,15 @@ extension DevPlan {
 
     /// Returns a plan whose ports are free, and claims them until this process exits.
     ///
-    /// - Parameter plan: Creates the plan for a given first port.
-    static func onFreePorts(_ plan: (Int) -> DevPlan) throws(CommandFailure) -> DevPlan {
-        for port in firstPorts.shuffled().prefix(200) {
+    /// - Parameters:
+    ///   - previous: The first port of the previous run, which clients may still be using.
+    ///   - plan: Creates the plan for a given first port.
+    static func onFreePorts(preferring previous: Int?, _ plan: (Int) -> DevPlan)
+        throws(CommandFailure) -> DevPlan
+    {
+        var ports = firstPorts.shuffled()
+        if let previous, firstPorts.contains(previous) { ports[0] = previous }
+        for port in ports.prefix(200) {
             let candidate = plan(port)
             let endpoints = candidate.nodes.flatMap(\.listeners).map(\.bound)
             let claims = endpoints.compactMap { PortProbe.claim($0.port) }
