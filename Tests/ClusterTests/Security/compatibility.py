@@ -142,9 +142,9 @@ def check_acls(cluster, send):
     acl = {"resource_name": "t", "principal": "User:b", "host": "*", "operation": 3, "permission_type": 3}
     creations = [acl | {"resource_type": topic_or_cluster} for topic_or_cluster in (2, 4)]
     assert errors(send("CreateAcls", 0, creations=creations)["results"]) == [0, INVALID_REQUEST]
-    # More than one controller request can delete.
+    # The broker deletes this many in two controller requests.
     for operation in "read", "write":
-        cluster.run(f"acl add --user b --allow {operation} --prefix" + "".join(f" --topic p{n}" for n in range(501)))
+        cluster.run(f"acl add --user b --allow {operation} --prefix" + "".join(f" --topic p{n}" for n in range(130)))
     everything = {
         "resource_type_filter": 1, "resource_name_filter": None, "pattern_type_filter": 1, "principal_filter": "User:b",
         "host_filter": None, "operation": 1, "permission_type": 1}
@@ -152,9 +152,9 @@ def check_acls(cluster, send):
     def count(version):
         return sum(len(resource["acls"]) for resource in send("DescribeAcls", version, **everything)["resources"])
 
-    eventually("the broker has all ACLs", lambda: count(1) == 1_003)
+    eventually("the broker has all ACLs", lambda: count(1) == 261)
     assert count(0) == 1
-    for version, left in (0, 1_002), (1, 0):
+    for version, left in (0, 260), (1, 0):
         assert errors(send("DeleteAcls", version, filters=[everything])["filter_results"]) == [0]
         eventually("the ACLs are deleted", lambda: count(1) == left)
 
