@@ -150,6 +150,9 @@ final class ReplicaCluster: Sendable {
             brokerStatus: { self.state.withLock { $0.statuses[id] ?? BrokerSessionStatus() } })
         try await control.submit { groups.follow(manager) }.get()
         groups.register(in: &router)
+        // A test's task may stall for longer than the default between connecting and its first request.
+        var limits = PortLimits()
+        limits.detectionTimeout = limits.maxIdleTime
         let server = try await Listener.start(
             host: "127.0.0.1", port: 0,
             handlers: [
@@ -157,7 +160,7 @@ final class ReplicaCluster: Sendable {
                 KafkaHandler(
                     routes: groups.kafkaRoutes, maxRequestBytes: 1 << 24,
                     security: groups.security, logger: logger),
-            ], memory: manager.environment.memory, group: group, logger: logger)
+            ], limits: limits, memory: manager.environment.memory, group: group, logger: logger)
         let node = Node(manager: manager, server: server, control: control, groups: groups)
         let epoch = state.withLock { state in
             state.registrations += 1
