@@ -29,7 +29,7 @@ package enum PortProbe {
     ///
     /// A chosen TCP port stays free until its node has started. The UDP port is a lock that keeps clusters which start
     /// at the same time from choosing it too.
-    package static func claim(_ port: Int) -> Int32? {
+    package static func reserve(_ port: Int) -> Int32? {
         guard let address = try? SocketAddress(ipAddress: "127.0.0.1", port: port) else {
             return nil
         }

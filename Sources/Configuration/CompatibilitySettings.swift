@@ -158,7 +158,7 @@ extension SettingType<String> {
 
     fileprivate static var replicas: Self {
         Self(
-            form: .list("comma-separated partition:broker pairs, or * for all"),
+            format: .list("comma-separated partition:broker pairs, or * for all"),
             read: { text in
                 let arePairs = ValueFormat.items(of: text).allSatisfy { item in
                     let ids = item.split(separator: ":", omittingEmptySubsequences: false)

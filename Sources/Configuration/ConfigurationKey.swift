@@ -2,7 +2,7 @@
 package struct ConfigurationKey: Sendable {
     package let name: String
     /// A description of valid values, including unit and bounds.
-    package let form: String
+    package let formatDescription: String
     package let values: ValueFormat
     package let documentation: String
     /// The default value, or a description of how it is derived.
@@ -15,15 +15,15 @@ package struct ConfigurationKey: Sendable {
     let canonical: @Sendable (_ text: String) -> String?
 
     init<Value>(
-        _ node: NodeKey, _ type: SettingType<Value>, _ defaultValue: Value, _ defaultText: String,
+        _ node: StaticKey, _ type: SettingType<Value>, _ defaultValue: Value, _ defaultText: String,
         _ documentation: String
     ) {
-        var values = type.form
+        var values = type.format
         if let bounds = node.bounds, case .integer(_, let unit) = values {
             values = .integer(bounds, unit: unit)
         }
         name = node.name
-        form = values.staticConfigDescription
+        formatDescription = values.staticConfigDescription
         self.values = values
         self.documentation = documentation
         self.defaultText = node.defaultText ?? defaultText

@@ -37,7 +37,7 @@ package struct LogLevels: Hashable, Sendable {
 }
 
 extension LogLevels: CustomStringConvertible {
-    static let form =
+    static let formatDescription =
         "a level (\(Level.allCases.map(\.rawValue).joined(separator: ", "))), with optional overrides for "
         + Component.allCases.map(\.rawValue).joined(separator: ", ") + ", as in info,replicas=debug"
 

@@ -112,7 +112,7 @@ extension NodeConfiguration {
                 name, at: origin, nearest: nearest(to: name, among: Self.keys.map(\.name)))
         }
         guard let text = key.canonical(value) else {
-            throw .invalidValue(value, key: name, at: origin, expected: key.form)
+            throw .invalidValue(value, key: name, at: origin, expected: key.formatDescription)
         }
         let stored = ListenerKey(name)?.name ?? key.name
         texts[stored] = text

@@ -228,7 +228,7 @@ package class NodeSettings: @unchecked Sendable {
     package let brokerStallTimeout = Setting(
         "broker.stall.timeout.ms", .milliseconds(100...3_600_000), default: .seconds(10),
         documentation:
-            "A broker is fenced while one of its data event loops has made no progress for this "
+            "A broker is fenced while one of its network threads has made no progress for this "
             + "long.")
 }
 

@@ -68,7 +68,7 @@ package class ReplicationSettings: NodeSettings, @unchecked Sendable {
             "Whether a topic is created automatically when a Kafka client requests its metadata "
             + "and allows auto-creation.")
     package let defaultPartitions = Setting(
-        cluster: "num.partitions", node: NodeKey("num.partitions", 1...100_000),
+        cluster: "num.partitions", node: StaticKey("num.partitions", 1...100_000),
         .integer(1...Int64(Settings.maxPartitions)), default: 1,
         documentation: "The default number of partitions of a new topic.")
     package let defaultReplicationFactor = Setting(
@@ -87,7 +87,7 @@ package class ReplicationSettings: NodeSettings, @unchecked Sendable {
             + "exempt.")
     package let minInSyncReplicas = Setting(
         topic: "min.insync.replicas",
-        node: NodeKey("min.insync.replicas", 1...100, appliesToExistingTopics: false),
+        node: StaticKey("min.insync.replicas", 1...100, appliesToExistingTopics: false),
         .optional(.integer(1...Int64(Int32.max))), default: Int?.none,
         "2 for topics with 3 replicas or more, else 1",
         documentation:
@@ -102,7 +102,7 @@ package class ReplicationSettings: NodeSettings, @unchecked Sendable {
         cluster: "eligible.leader.wait.ms", node: "eligible.leader.wait.ms",
         .milliseconds(0...604_800_000), default: .seconds(20),
         documentation:
-            "After all eligible replicas of a partition have crashed, how long the controller "
+            "After all eligible leader replicas (ELR) of a partition have crashed, how long the controller "
             + "waits for a second one so that it can compare their logs. The first one's disk may "
             + "have been restored to an earlier state. The wait is at least one minute for a broker "
             + "that is starting.")

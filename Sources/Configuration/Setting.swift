@@ -10,7 +10,7 @@ package final class Setting<Value: Sendable>: Sendable {
     private let type: SettingType<Value>
 
     private init(
-        _ node: NodeKey?, _ config: (name: String, scope: ConfigDefinition.Scope)?,
+        _ node: StaticKey?, _ config: (name: String, scope: ConfigDefinition.Scope)?,
         _ type: SettingType<Value>, _ defaultValue: Value, _ defaultText: String?,
         _ documentation: String, brokerName: String? = nil
     ) {
@@ -20,7 +20,7 @@ package final class Setting<Value: Sendable>: Sendable {
         key = node.map { ConfigurationKey($0, type, defaultValue, defaultText, documentation) }
         self.config = config.map { name, scope in
             ConfigDefinition(
-                name: name, scope: scope, values: type.form, defaultValue: defaultText,
+                name: name, scope: scope, values: type.format, defaultValue: defaultText,
                 documentation: documentation, nodeKey: node?.name,
                 usesNodeValue: node?.appliesToExistingTopics ?? false,
                 brokerName: brokerName ?? node?.name,
@@ -35,7 +35,7 @@ package final class Setting<Value: Sendable>: Sendable {
         _ name: String, _ type: SettingType<Value>, default defaultValue: Value,
         _ defaultText: String? = nil, documentation: String
     ) {
-        self.init(NodeKey(name), nil, type, defaultValue, defaultText, documentation)
+        self.init(StaticKey(name), nil, type, defaultValue, defaultText, documentation)
     }
 
     /// Declares a topic config, which can also be set cluster-wide.
@@ -44,7 +44,7 @@ package final class Setting<Value: Sendable>: Sendable {
     ///   - node: The static key that provides the default.
     ///   - brokerName: Kafka's name for the dynamic default, if it is not that of `node`.
     convenience init(
-        topic name: String, node: NodeKey? = nil, brokerName: String? = nil,
+        topic name: String, node: StaticKey? = nil, brokerName: String? = nil,
         _ type: SettingType<Value>,
         default defaultValue: Value, _ defaultText: String? = nil, documentation: String
     ) {
@@ -74,12 +74,12 @@ package final class Setting<Value: Sendable>: Sendable {
         broker name: String, _ type: SettingType<Value>, default defaultValue: Value,
         documentation: String
     ) {
-        self.init(NodeKey(name), (name, .brokers), type, defaultValue, nil, documentation)
+        self.init(StaticKey(name), (name, .brokers), type, defaultValue, nil, documentation)
     }
 
     /// Declares a cluster config, which defaults to the active controller's static configuration.
     convenience init(
-        cluster name: String, node: NodeKey, _ type: SettingType<Value>,
+        cluster name: String, node: StaticKey, _ type: SettingType<Value>,
         default defaultValue: Value, _ defaultText: String? = nil, documentation: String
     ) {
         self.init(node, (name, .cluster), type, defaultValue, defaultText, documentation)
@@ -99,7 +99,7 @@ package final class Setting<Value: Sendable>: Sendable {
 }
 
 /// The static key that provides the default of a dynamic config, and how the two differ.
-struct NodeKey: ExpressibleByStringLiteral {
+struct StaticKey: ExpressibleByStringLiteral {
     let name: String
     /// The bounds, if they differ from the config's.
     var bounds: ClosedRange<Int64>?

@@ -2,7 +2,7 @@ import Essentials
 
 /// The parser and formatter for the values of a setting.
 struct SettingType<Value: Sendable>: Sendable {
-    let form: ValueFormat
+    let format: ValueFormat
     /// Parses a value without checking its bounds, returning `nil` if it is malformed.
     let read: @Sendable (String) -> Value?
     /// Formats a value, returning `nil` if it means "not set".
@@ -12,7 +12,7 @@ struct SettingType<Value: Sendable>: Sendable {
 extension SettingType where Value: FixedWidthInteger {
     static func integer(_ range: ClosedRange<Int64>, unit: String = "") -> Self {
         Self(
-            form: .integer(range, unit: unit),
+            format: .integer(range, unit: unit),
             read: { text in Int64(text).map { Value(clamping: $0) } }, write: { String($0) })
     }
 
@@ -23,7 +23,7 @@ extension SettingType where Value: Comparable {
     /// Accepts the same values, but reads those outside of `range` as its nearest bound.
     func clamped(to range: ClosedRange<Value>) -> Self {
         Self(
-            form: form,
+            format: format,
             read: { text in self.read(text).map { min(max($0, range.lowerBound), range.upperBound) }
             },
             write: write)
@@ -33,32 +33,32 @@ extension SettingType where Value: Comparable {
 extension SettingType<Duration> {
     static func milliseconds(_ range: ClosedRange<Int64>) -> Self {
         Self(
-            form: .integer(range, unit: "milliseconds"),
+            format: .integer(range, unit: "milliseconds"),
             read: { text in Int64(text).map { .milliseconds($0) } },
             write: { String($0.wholeMilliseconds) })
     }
 }
 
 extension SettingType<Double> {
-    static var ratio: Self { Self(form: .ratio, read: { Double($0) }, write: { String($0) }) }
+    static var ratio: Self { Self(format: .ratio, read: { Double($0) }, write: { String($0) }) }
 }
 
 extension SettingType<Bool> {
     static var boolean: Self {
-        Self(form: .boolean, read: { Bool($0.lowercased()) }, write: { String($0) })
+        Self(format: .boolean, read: { Bool($0.lowercased()) }, write: { String($0) })
     }
 }
 
 extension SettingType<String> {
     static func oneOf(_ words: [String]) -> Self {
-        Self(form: .oneOf(words), read: { $0 }, write: { $0 })
+        Self(format: .oneOf(words), read: { $0 }, write: { $0 })
     }
 }
 
 extension SettingType where Value: RawRepresentable<String> & CaseIterable {
     static var choice: Self {
         Self(
-            form: .oneOf(Value.allCases.map(\.rawValue)), read: { Value(rawValue: $0) },
+            format: .oneOf(Value.allCases.map(\.rawValue)), read: { Value(rawValue: $0) },
             write: { $0.rawValue })
     }
 }
@@ -68,7 +68,7 @@ extension SettingType {
     static func list<Item: RawRepresentable<String> & CaseIterable & Sendable>() -> Self
     where Value == [Item] {
         Self(
-            form: .listOf(Item.allCases.map(\.rawValue)),
+            format: .listOf(Item.allCases.map(\.rawValue)),
             read: { text in
                 let texts = ValueFormat.elements(of: text)
                 let items = texts.compactMap { Item(rawValue: $0) }
@@ -85,7 +85,7 @@ extension SettingType {
         _ type: SettingType<Wrapped>, none: String? = nil
     ) -> Self where Value == Wrapped? {
         Self(
-            form: type.form,
+            format: type.format,
             read: { text in
                 guard let value = type.read(text) else { return nil }
                 return .some(type.write(value) == none ? nil : value)
@@ -97,6 +97,6 @@ extension SettingType {
         _ description: String, read: @escaping @Sendable (String) -> Value?,
         write: @escaping @Sendable (Value) -> String?
     ) -> Self {
-        Self(form: .text(description), read: read, write: write)
+        Self(format: .text(description), read: read, write: write)
     }
 }

@@ -76,7 +76,7 @@ package final class Settings: CompatibilitySettings, @unchecked Sendable {
 
     package let logLevels = Setting(
         broker: "log.level",
-        .text(LogLevels.form, read: { LogLevels($0) }, write: { $0.description }),
+        .text(LogLevels.formatDescription, read: { LogLevels($0) }, write: { $0.description }),
         default: LogLevels(),
         documentation:
             "The log level, with optional overrides per component. The cluster-wide value also "

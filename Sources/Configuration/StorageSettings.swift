@@ -5,7 +5,7 @@ package class StorageSettings: ReplicationSettings, @unchecked Sendable {
     // MARK: Records, segments and retention
 
     package let maxMessageBytes = Setting(
-        topic: "max.message.bytes", node: NodeKey("message.max.bytes", 1024...1 << 30),
+        topic: "max.message.bytes", node: StaticKey("message.max.bytes", 1024...1 << 30),
         .bytes(0...Int64(Int32.max)), default: 1_048_588,
         documentation:
             "The maximum size of a record batch. It must fit in socket.request.max.bytes.")
@@ -27,7 +27,7 @@ package class StorageSettings: ReplicationSettings, @unchecked Sendable {
     /// If unset, `load` derives it from `log.retention.minutes`, or else `log.retention.hours`.
     package let retention = Setting(
         topic: "retention.ms",
-        node: NodeKey("log.retention.ms", default: "log.retention.minutes"),
+        node: StaticKey("log.retention.ms", default: "log.retention.minutes"),
         .optional(.milliseconds(-1...Int64.max), none: "-1"), default: .seconds(7 * 24 * 3600),
         documentation: "How long records are retained. -1 means no time limit.")
     package let retentionMinutes = Setting(
@@ -45,7 +45,7 @@ package class StorageSettings: ReplicationSettings, @unchecked Sendable {
             + "is set. -1 means no time limit.")
     /// `nil` for no limit.
     package let retentionBytes = Setting(
-        topic: "retention.bytes", node: NodeKey("log.retention.bytes", -1...Int64.max),
+        topic: "retention.bytes", node: StaticKey("log.retention.bytes", -1...Int64.max),
         .optional(
             SettingType<Int64>.bytes(Int64.min...Int64.max).clamped(to: -1...Int64.max), none: "-1"),
         default: Int64?.none,
@@ -53,14 +53,14 @@ package class StorageSettings: ReplicationSettings, @unchecked Sendable {
             "The size to which a partition is reduced by deleting old segments. At least this "
             + "much is retained. A negative value means no size limit.")
     package let segmentBytes = Setting(
-        topic: "segment.bytes", node: NodeKey("log.segment.bytes", 65_536...Int64(Int32.max)),
+        topic: "segment.bytes", node: StaticKey("log.segment.bytes", 65_536...Int64(Int32.max)),
         .bytes(14...Int64(Int32.max)), default: 1 << 30,
         documentation:
             "The maximum size of a log segment. A larger batch gets a segment of its own.")
     /// If unset, `load` derives it from `log.roll.hours`.
     package let segmentAge = Setting(
         topic: "segment.ms",
-        node: NodeKey(
+        node: StaticKey(
             "log.roll.ms", 1...Int64(Int32.max) * 3_600_000, default: "log.roll.hours"),
         .milliseconds(1...Int64.max), default: .seconds(7 * 24 * 3600),
         documentation: "The age at which the active segment is rolled.")

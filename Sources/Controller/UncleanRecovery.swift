@@ -109,7 +109,7 @@ extension ControllerState {
     /// Elects the best log for each partition that has no replica known to hold all committed records.
     ///
     /// The candidates are the unproven ELR members if one is live, and otherwise all replicas. Call it periodically.
-    package mutating func electByLogs(now: MonotonicTime) -> ControllerResult<Void> {
+    package mutating func electByLogComparison(now: MonotonicTime) -> ControllerResult<Void> {
         var builder = MetadataChangeBuilder(image: image, options: options)
         builder.maySplit = true
         builder.reason = .brokerReturned

@@ -278,11 +278,11 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
     }
 
     /// Elects leaders by comparing logs, where no replica is certain to have all committed records.
-    package func electByLogs() {
+    package func electByLogComparison() {
         eventLoop.preconditionInEventLoop()
         guard let leadership, let log = log() else { return }
         leadership.state.advance(to: log.logEndOffset, epoch: leadership.epoch)
-        let result = leadership.state.electByLogs(now: SystemClock.now)
+        let result = leadership.state.electByLogComparison(now: SystemClock.now)
         if !result.isEmpty { perform(result) { _ in } }
     }
 

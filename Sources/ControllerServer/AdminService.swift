@@ -17,7 +17,7 @@ package final class AdminService: @unchecked Sendable {
     private let authorizer: Authorizer
     /// Health findings about this process, other than the quorum's.
     package var processProblems: () -> [String] = { [] }
-    package var limitRefusals: LimitRejections?
+    package var limitRejections: LimitRejections?
     /// The last response of `describeChanges`, which consoles poll; committed records never change.
     var lastChanges: (offsets: Range<Offset>, limit: Int, page: ChangesPage)?
     private var lastWork: Task<Void, Never>?
@@ -128,7 +128,7 @@ package final class AdminService: @unchecked Sendable {
 
     private func reportLimit(_ result: Result<some Any, Failure>) {
         guard case .failure(let error) = result, error.code == .policyViolation else { return }
-        limitRefusals?.add(error, setting: Settings.all.maxBrokerPartitions.name)
+        limitRejections?.add(error, setting: Settings.all.maxBrokerPartitions.name)
     }
 
     func deleteTopic(named name: String, id: TopicID?, _ call: ServiceCall<TopicID>) {

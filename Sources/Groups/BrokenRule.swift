@@ -5,11 +5,11 @@ package enum BrokenRule: String, Sendable, CaseIterable {
     /// A partition is reassigned before its previous owner has revoked it.
     case handOverBeforeRelease
     /// A partition pending revocation counts as unowned.
-    case revokingForgotten
+    case pendingRevocationIgnored
     /// Owned partitions reported with a stale member epoch complete a revocation.
-    case oldReportsRelease
+    case staleEpochCompletesRevocation
     /// Partitions that classic members consume by topic name count as unowned if the topic is unknown here.
-    case namesForgotten
+    case unknownTopicOwnersIgnored
     /// Commits are accepted from any client for any partition.
     case commitsNotFenced
     /// Sessions never expire.
@@ -21,7 +21,7 @@ package enum BrokenRule: String, Sendable, CaseIterable {
     /// A recreated topic inherits the offsets of the deleted one.
     case offsetsInherited
     /// A member replaces a live member with the same instance id.
-    case instanceTakenFromLiving
+    case liveStaticMemberReplaced
     /// The coordinator's shell responds to an offset commit before its record is committed.
-    case answerBeforeCommit
+    case respondBeforeCommit
 }

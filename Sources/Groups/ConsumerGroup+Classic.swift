@@ -60,7 +60,7 @@ extension ConsumerGroup {
     /// - Returns: whether any unowned partition was reserved.
     @discardableResult
     mutating func reserveClassicPartitions(_ context: inout StepContext) -> Bool {
-        guard classicCount > 0, !context.breaks(.namesForgotten) else { return false }
+        guard classicCount > 0, !context.breaks(.unknownTopicOwnersIgnored) else { return false }
         let classic = members.filter(\.value.isClassic).sorted { $0.key < $1.key }
         var isNew = false
         // Assignments come first: a partition owned at join time may have been reassigned since.

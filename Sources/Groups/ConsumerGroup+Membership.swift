@@ -109,7 +109,7 @@ extension ConsumerGroup {
         // leave, so they are always replaced.
         guard
             members[holder].map({ $0.isTemporarilyAbsent || $0.isClassic }) == true
-                || context.breaks(.instanceTakenFromLiving)
+                || context.breaks(.liveStaticMemberReplaced)
         else { throw .unreleasedInstance(instance, of: name) }
         return holder
     }
@@ -149,7 +149,7 @@ extension ConsumerGroup {
         changes.toReconcile.append(id)
 
         // G1: only a report in the current epoch releases partitions, since only then has the member seen them all.
-        if request.epoch == known.epoch || context.breaks(.oldReportsRelease) {
+        if request.epoch == known.epoch || context.breaks(.staleEpochCompletesRevocation) {
             if let report = owned ?? earlyReports[id] {
                 confirmRevocation(report, by: id, &context)
                 // G4: a delayed commit for a revoked partition must not overwrite those of its next owner.

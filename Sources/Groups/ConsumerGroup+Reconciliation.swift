@@ -54,7 +54,7 @@ extension ConsumerGroup {
         // Classic members can only be assigned topics whose names are known.
         if member.isClassic { free = free.filter { context.topics.topic($0.topic) != nil } }
         // G1: no two owners. A partition stays in `owners` until it is revoked or its owner is removed.
-        if !context.breaks(.revokingForgotten) { free = free.filter { owners[$0] == nil } }
+        if !context.breaks(.pendingRevocationIgnored) { free = free.filter { owners[$0] == nil } }
         // G5: a stream carries the committed offset, which is known only once the previous owner's transaction ends.
         // Other members wait when they fetch offsets.
         if streams[id] != nil { free.subtract(unstable) }

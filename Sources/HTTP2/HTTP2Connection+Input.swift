@@ -47,7 +47,7 @@ extension HTTP2Connection {
             var rest = buffer
             rest.moveReaderIndex(forwardBy: taken)
             input = .postponed(rest)
-            eventLoop.executeAfterSockets { self.receivePostponed() }
+            eventLoop.executeAfterNextPoll { self.receivePostponed() }
         }
     }
 

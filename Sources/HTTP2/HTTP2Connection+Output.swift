@@ -25,7 +25,7 @@ extension HTTP2Connection {
             self.isDrainScheduled = false
             self.drain()
         }
-        if afterOthers { eventLoop.executeAfterSockets(body) } else { eventLoop.execute(body) }
+        if afterOthers { eventLoop.executeAfterNextPoll(body) } else { eventLoop.execute(body) }
     }
 
     /// Writes nghttp2's pending frames while the channel is writable.

@@ -36,7 +36,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
 
     let authentication: KafkaAuthentication
     var caller: Caller { authentication.caller }
-    var usage: ClientQuotaManager { handler.security.usage }
+    var quotas: ClientQuotaManager { handler.security.usage }
     let eventLoop: any EventLoop
     let meter: CallMeter
     var log: CallLog { handler.log }
@@ -56,6 +56,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     /// The bytes received after the size prefix of a request that waits for memory.
     private var unread = ByteBuffer()
     private var isAuthenticated = false
+    /// Changes with every read, so that an idle connection can be detected.
     private(set) var requestMark = 0
     /// Guards `advance` against reentry, since handlers may respond synchronously.
     private var isAdvancing = false
@@ -124,7 +125,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
             return advance()
         }
         // NIO reads without being asked when the client has closed its end.
-        keep(received)
+        bufferUnread(received)
     }
 
     /// Splits `bytes` into requests, up to the first one that has to wait for memory.
@@ -141,7 +142,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         }
         readSize.expectedBytes = frames.missingBytes
         guard frames.isWaiting else { return }
-        keep(rest)
+        bufferUnread(rest)
         guard !isRetryScheduled else { return }
         isRetryScheduled = true
         // Each attempt evicts the stalled connections that keep this one waiting.
@@ -159,7 +160,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     /// Copies `bytes`, which would otherwise retain a whole receive buffer.
-    private func keep(_ bytes: ByteBuffer) {
+    private func bufferUnread(_ bytes: ByteBuffer) {
         unread.writeImmutableBuffer(bytes)
         memory.take(bytes.readableBytes)
     }
@@ -216,11 +217,11 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         isAdvancing = true
         var hasWritten = false
         while lifecycle != .ended {
-            if let first = exchanges.first, let ending = first.outcome {
+            if let first = exchanges.first, let outcome = first.outcome {
                 exchanges.removeFirst()
                 startedCount -= 1
                 hasWritten = true
-                finish(first, ending)
+                finish(first, outcome)
             } else if canStartNext, !waitsForQuota(exchanges[startedCount]) {
                 startedCount += 1
                 let next = exchanges[startedCount - 1]
@@ -266,10 +267,10 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         return exchanges[startedCount].isPipelined && last.isPipelined && !last.blocksPipeline
     }
 
-    private func finish(_ exchange: KafkaExchange, _ ending: KafkaExchange.Outcome) {
+    private func finish(_ exchange: KafkaExchange, _ outcome: KafkaExchange.Outcome) {
         release(exchange)
         checkAuthentication()
-        switch ending {
+        switch outcome {
         case .response(let buffers, let owners):
             write(buffers, holding: owners)
         case .noResponse:

@@ -99,9 +99,9 @@ final class KafkaExchange: @unchecked Sendable {
     }
 
     private var throttle: Throttle? {
-        let general = quota.flatMap { connection.usage.throttle($0, of: caller) }
+        let general = quota.flatMap { connection.quotas.throttle($0, of: caller) }
         guard general == nil, KafkaMutationQuota.delays(header) else { return general }
-        return connection.usage.throttle(.mutations, of: caller)
+        return connection.quotas.throttle(.mutations, of: caller)
     }
 
     /// Charges the request to its quota, once, and returns how long it must still wait for earlier usage.
@@ -110,7 +110,7 @@ final class KafkaExchange: @unchecked Sendable {
         let (wait, now) = (throttle?.wait, eventLoop.now)
         if throttledUntil == nil {
             throttledUntil = now + TimeAmount(wait ?? .zero)
-            isTimed = connection.usage.count(quota, requestBytes: byteCount, of: caller)
+            isTimed = connection.quotas.count(quota, requestBytes: byteCount, of: caller)
         }
         guard wait != nil, let throttledUntil, throttledUntil > now else { return nil }
         return Duration(throttledUntil - now)
@@ -119,7 +119,7 @@ final class KafkaExchange: @unchecked Sendable {
     /// Charges the fetched bytes to the quota, and returns the throttle time for the response.
     func throttleMilliseconds(afterFetching bytes: Int = 0) -> Int32 {
         let throttle =
-            bytes > 0 ? connection.usage.count(fetchedBytes: bytes, of: caller) : throttle
+            bytes > 0 ? connection.quotas.count(fetchedBytes: bytes, of: caller) : throttle
         return Int32(clamping: throttle?.wait.milliseconds ?? 0)
     }
 
@@ -178,7 +178,9 @@ final class KafkaExchange: @unchecked Sendable {
             end(.disconnect(reason: reason))
         }
         body = ByteBuffer()
-        if isTimed { connection.usage.count(time: Duration(eventLoop.now - startTime), of: caller) }
+        if isTimed {
+            connection.quotas.count(time: Duration(eventLoop.now - startTime), of: caller)
+        }
     }
 
     func end(_ outcome: Outcome) {

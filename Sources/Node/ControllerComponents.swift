@@ -30,7 +30,7 @@ final class ControllerComponents: @unchecked Sendable {
     private let controller: ActiveController
     private let failureDetector: BrokerFailureDetector
     private let forwarder: ActiveControllerForwarder
-    private let brokers: ControllerService
+    private let controllerService: ControllerService
     private let admin: AdminService
     private let monitor: ControllerMonitor
     private let security: NodeSecurity
@@ -85,7 +85,7 @@ final class ControllerComponents: @unchecked Sendable {
         }
         kafka = ControllerKafkaAPI(
             quorum: quorum, eventLoop: eventLoop, security: security, logger: logger)
-        brokers = ControllerService(
+        controllerService = ControllerService(
             controller: controller, failureDetector: failureDetector, logger: logger)
         admin = AdminService(
             clusterID: properties.clusterID, local: local, controller: controller, quorum: quorum,
@@ -96,7 +96,7 @@ final class ControllerComponents: @unchecked Sendable {
         admin.processProblems = {
             metricsCollector.problems + metricsCollector.limitRejections.problems
         }
-        admin.limitRefusals = metricsCollector.limitRejections
+        admin.limitRejections = metricsCollector.limitRejections
         metricsCollector.registry.registerElectionCounters()
         controller.onElections = { metricsCollector.registry.count($0) }
         controller.onConfigs = { metricsCollector.update($0) }
@@ -118,7 +118,7 @@ final class ControllerComponents: @unchecked Sendable {
         eventLoop.preconditionInEventLoop()
         var router = Router()
         RaftService(quorum).register(in: &router)
-        ControllerHandler.register(brokers, in: &router)
+        ControllerHandler.register(controllerService, in: &router)
         AdminHandler(admin, forwarder: forwarder).register(in: &router)
         MonitoringEndpoints.register(monitor, authorizer: security.authorizer, in: &router)
         ReflectionService.register(in: &router)
@@ -133,7 +133,7 @@ final class ControllerComponents: @unchecked Sendable {
                 initialDelay: Self.checkInterval, delay: Self.checkInterval
             ) { [weak self] _ in
                 self?.controller.checkSessions()
-                self?.followAccess()
+                self?.updateAuthorizer()
             },
             eventLoop.scheduleRepeatedTask(
                 initialDelay: Self.balanceInterval, delay: Self.balanceInterval
@@ -143,13 +143,13 @@ final class ControllerComponents: @unchecked Sendable {
             ) { [weak self] _ in self?.controller.balanceLoad() },
             eventLoop.scheduleRepeatedTask(
                 initialDelay: Self.logComparisonInterval, delay: Self.logComparisonInterval
-            ) { [weak self] _ in self?.controller.electByLogs() },
+            ) { [weak self] _ in self?.controller.electByLogComparison() },
         ]
         return router
     }
 
     /// Applies the newest users and ACLs, once this controller has caught up with a leader.
-    private func followAccess() {
+    private func updateAuthorizer() {
         let image = controller.committed
         guard quorum.leader != nil, image.featureLevel > 0, image.nextOffset >= quorum.highWatermark
         else { return }

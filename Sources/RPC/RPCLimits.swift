@@ -8,9 +8,9 @@ package struct RPCLimits: Sendable, Hashable {
     package var maxHeaderListBytes = 16 << 10
     /// Calls a client may have open at once on one connection to our server.
     package var maxConcurrentStreams = 1000
-    /// Bytes a peer may send on one stream before they are used.
+    /// Bytes a peer may send on one stream before the receiver consumes them (HTTP/2 flow control).
     package var streamWindow = 4 << 20
-    /// Bytes a peer may send on all streams before they are used.
+    /// Bytes a peer may send on all streams before the receiver consumes them (HTTP/2 flow control).
     package var connectionWindow = 16 << 20
     /// The largest HTTP/2 frame we accept.
     package var maxFrameSize = 1 << 20

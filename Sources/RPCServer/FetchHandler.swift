@@ -9,6 +9,8 @@ import Replicas
 import Storage
 
 /// Handles `millrace.v1.Broker/Fetch` and `FetchStream`.
+///
+/// A response has either the stored record batches (the *compact form*) or decoded records (the *readable form*).
 struct FetchHandler: Sendable {
     let partitions: PartitionService
 

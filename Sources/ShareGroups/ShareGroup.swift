@@ -3,6 +3,8 @@ package import Essentials
 import Records
 
 /// A share group: its share-partitions and its parked acquire requests.
+///
+/// A share-partition is stored as a header record and *pages*, further records that hold its per-offset state.
 package struct ShareGroup: Sendable {
     struct ParkedRequest: Sendable {
         var request: AcquireRequest
@@ -17,16 +19,17 @@ package struct ShareGroup: Sendable {
 
     /// Cached facts about a partition, so that steps need not visit unchanged partitions.
     private struct Summary: Sendable {
-        var lockEnd: MonotonicTime
+        var nextLockExpiry: MonotonicTime
+        /// When the first delayed record becomes available, in Unix milliseconds.
         var dueTime: Int64
-        var hasReady: Bool
+        var hasAvailableRecords: Bool
         var unfinishedCount: Int
         var recordBytes: Int
 
         init(_ partition: SharePartition) {
-            lockEnd = partition.backlog.firstLock?.end ?? .distantFuture
+            nextLockExpiry = partition.backlog.firstLock?.end ?? .distantFuture
             dueTime = partition.backlog.firstDueTime ?? .max
-            hasReady = partition.backlog.readyBytes > 0
+            hasAvailableRecords = partition.backlog.readyBytes > 0
             unfinishedCount = partition.backlog.count
             recordBytes = partition.recordBytes
         }
@@ -236,7 +239,7 @@ package struct ShareGroup: Sendable {
             readFailures = readFailures.filter { time.now < $1.latest + Self.failureLifetime }
         }
         for (id, summary) in summaries
-        where summary.lockEnd <= time.now || summary.dueTime <= time.wallClock {
+        where summary.nextLockExpiry <= time.now || summary.dueTime <= time.wallClock {
             toAdvance.insert(id)
         }
         for id in toAdvance.sorted() { advance(id, to: time, limits, &output) }
@@ -250,7 +253,7 @@ package struct ShareGroup: Sendable {
         (toAdvance, justRead) = ([], [])
         var next = waiting.reduce(idleAt) { min($0, $1.until) }
         for summary in summaries.values {
-            next = min(next, summary.lockEnd)
+            next = min(next, summary.nextLockExpiry)
             guard !waiting.isEmpty, summary.dueTime != .max else { continue }
             // The wall clock may jump, so recheck within a second.
             let wait = min(1_000, max(0, summary.dueTime - max(0, time.wallClock)))
@@ -315,12 +318,13 @@ package struct ShareGroup: Sendable {
     private mutating func startReads(
         _ id: TopicPartition, _ limits: ShareGroupLimits, _ output: inout ShareGroupOutput
     ) {
-        guard let (again, ahead) = partitions[id]?.neededReads(limits, maxBytes: readBytes(limits))
+        guard
+            let (refetch, ahead) = partitions[id]?.neededReads(limits, maxBytes: readBytes(limits))
         else {
             if !limits.isOverQuota { read(id, .bounds, at: 0, limits, &output) }
             return
         }
-        if let again { read(id, .refetch, at: again, limits, &output) }
+        if let refetch { read(id, .refetch, at: refetch, limits, &output) }
         if let ahead { read(id, .ahead, at: ahead, limits, &output) }
     }
 
@@ -333,7 +337,7 @@ package struct ShareGroup: Sendable {
         let settings = settings
         rotation = (rotation + 1) % max(1, request.partitions.count)
         for id in request.partitions.dropFirst(rotation) + request.partitions.prefix(rotation)
-        where summaries[id]?.hasReady == true {
+        where summaries[id]?.hasAvailableRecords == true {
             change(id) { partition in
                 while deliveries.count < limit, let record = partition.nextRecord {
                     bytes += record.size

@@ -60,7 +60,7 @@ FOUND_BY = {
     "serveDiverged": ("diverged-leader", 1),
     "servePastPurge": ("purged-while-away", 1),
     "handOverBeforeRelease": ("late-member", 1),
-    "revokingForgotten": ("late-member", 1),
+    "pendingRevocationIgnored": ("late-member", 1),
     "readWithoutLease": ("member-alone", 2),
     "sessionsNeverEnd": ("member-frozen", 1),
     "sessionsNotRenewedAtTakeover": ("takeover", 1),

@@ -26,7 +26,7 @@ import Testing
         let nodeSettings = table(
             ["Key", "Values", "Default", "Description"],
             NodeConfiguration.keys.map {
-                ["`\($0.name)`", $0.form, $0.defaultText, $0.documentation]
+                ["`\($0.name)`", $0.formatDescription, $0.defaultText, $0.documentation]
             })
         return """
             # Settings reference

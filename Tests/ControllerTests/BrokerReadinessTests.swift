@@ -37,7 +37,7 @@ import Testing
         for id in [2, 3] as [NodeID] {
             try test.cluster.report(id, .online, logEnd: LogEnd(epoch: 0, offset: 1), "t")
         }
-        test.cluster.commit(test.cluster.state.electByLogs(now: test.cluster.now))
+        test.cluster.commit(test.cluster.state.electByLogComparison(now: test.cluster.now))
         #expect(leader != nil)
         test.isUnreachable = { _, _ in false }
         try test.run(for: .seconds(12))

@@ -106,7 +106,7 @@ extension TestCluster {
                 switch Int.random(in: 0..<4, using: &random) {
                 case 0: try failOver()
                 case 1: commit(state.electPreferred(limit: 2))
-                case 2: commit(state.electByLogs(now: now))
+                case 2: commit(state.electByLogComparison(now: now))
                 default:
                     commit(try state.unregisterBroker(broker, now: now))
                 }

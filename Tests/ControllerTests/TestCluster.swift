@@ -191,7 +191,7 @@ struct TestCluster {
             now = min(now + .milliseconds(100), end)
             for id in alive { try heartbeat(id) }
             expireSessions()
-            commit(state.electByLogs(now: now))
+            commit(state.electByLogComparison(now: now))
         }
     }
 

@@ -39,7 +39,9 @@ import Testing
     mutating func bestLogWins() throws {
         try reportLogEnd(1, epoch: 1, offset: 100)
         try reportLogEnd(2, epoch: 2, offset: 50)
-        #expect(cluster.state.electByLogs(now: cluster.now).isEmpty, "others may be about to come")
+        #expect(
+            cluster.state.electByLogComparison(now: cluster.now).isEmpty,
+            "others may be about to come")
         try cluster.pass(.seconds(6), alive: [1, 2])
         let state = try cluster.partition("u")
         #expect(state.leader == 2 && state.isr == [2] && state.eligibleLeaderReplicas == [])
@@ -48,8 +50,8 @@ import Testing
 
     @Test("C10, L18: an unclean election is reported as one")
     mutating func kindOfElection() throws {
-        _ = cluster.state.electByLogs(now: cluster.now)
-        let result = cluster.state.electByLogs(now: cluster.now + .seconds(6))
+        _ = cluster.state.electByLogComparison(now: cluster.now)
+        let result = cluster.state.electByLogComparison(now: cluster.now + .seconds(6))
         // No replica has reported its log end, as with older releases.
         #expect(result.elections.map(\.kind) == [.unclean] && result.elections.map(\.leader) == [1])
         #expect(result.elections[0].choice?.logEnd == nil)
@@ -59,8 +61,8 @@ import Testing
     mutating func offsetsThatAreLost() throws {
         try reportLogEnd(1, epoch: 1, offset: 100)
         try reportLogEnd(2, epoch: 2, offset: 50)
-        _ = cluster.state.electByLogs(now: cluster.now)
-        let result = cluster.state.electByLogs(now: cluster.now + .seconds(6))
+        _ = cluster.state.electByLogComparison(now: cluster.now)
+        let result = cluster.state.electByLogComparison(now: cluster.now + .seconds(6))
         let choice = LeaderChoice(
             leader: 2, logEnd: LogEnd(epoch: 2, offset: 50), unreported: [3, 4], isOverdue: true)
         #expect(result.elections.map(\.choice) == [choice])
@@ -83,7 +85,7 @@ import Testing
         }
         try reportLogEnd(1, epoch: 3, offset: 7)
         try reportLogEnd(2, epoch: 3, offset: 8)
-        cluster.commit(cluster.state.electByLogs(now: cluster.now))
+        cluster.commit(cluster.state.electByLogComparison(now: cluster.now))
         #expect(try leader() == 2 && leader("t") == nil)
     }
 

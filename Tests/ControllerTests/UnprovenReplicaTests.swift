@@ -37,7 +37,7 @@ import Testing
         try cluster.pass(.seconds(10), alive: [1, 2])
         #expect(try leader() == nil)
         try start(3, logEnd: 100)
-        let result = cluster.state.electByLogs(now: cluster.now)
+        let result = cluster.state.electByLogComparison(now: cluster.now)
         #expect(result.elections.map(\.kind) == [.fromELR])
         #expect(result.elections.map(\.choice?.isOverdue) == [false])
         cluster.commit(result)
@@ -51,7 +51,7 @@ import Testing
         try start(2, logEnd: 10)
         try cluster.pass(.seconds(19), alive: [2])
         #expect(try leader() == nil)
-        let result = cluster.state.electByLogs(now: cluster.now + .seconds(2))
+        let result = cluster.state.electByLogComparison(now: cluster.now + .seconds(2))
         #expect(result.elections.map(\.leader) == [2] && result.elections.map(\.kind) == [.fromELR])
         #expect(result.elections.map(\.choice?.isOverdue) == [true])
     }

@@ -6,18 +6,18 @@ package import NodeCore
 
 /// An operation on a consumer group or a share group, and the permissions that it needs (X6).
 package struct GroupOperation: Sendable {
-    let onGroup: AccessOperation
+    let groupPermission: AccessOperation
     /// Needed on each topic that the request involves.
-    let onTopics: AccessOperation
+    let topicPermission: AccessOperation
 
     /// Joins, heartbeats, assigns partitions, or leaves.
-    package static let participate = Self(onGroup: .read, onTopics: .describe)
+    package static let membership = Self(groupPermission: .read, topicPermission: .describe)
     /// Receives records through a group, commits offsets, or acknowledges records.
-    package static let consume = Self(onGroup: .read, onTopics: .read)
+    package static let consume = Self(groupPermission: .read, topicPermission: .read)
     /// Describes a group, fetches its offsets, or finds its coordinator.
-    package static let describe = Self(onGroup: .describe, onTopics: .describe)
+    package static let describe = Self(groupPermission: .describe, topicPermission: .describe)
     /// Deletes a group or its offsets, or configures a share group.
-    package static let administer = Self(onGroup: .delete, onTopics: .read)
+    package static let administer = Self(groupPermission: .delete, topicPermission: .read)
 }
 
 /// The parts of a group request that authorization depends on.
@@ -44,14 +44,14 @@ extension Authorizer {
         _ access: GroupAccess, in image: @autoclosure () -> MetadataImage, of caller: Caller
     ) throws(Failure) {
         guard mode != .off else { return }
-        try require(access.operation.onGroup, .group(access.group), of: caller)
+        try require(access.operation.groupPermission, .group(access.group), of: caller)
         let image = image()
         var checked: Set<TopicReference> = []
         for reference in access.topics where checked.insert(reference).inserted {
-            _ = try topic(reference, in: image, for: access.operation.onTopics, of: caller)
+            _ = try topic(reference, in: image, for: access.operation.topicPermission, of: caller)
         }
         guard !access.pattern.isEmpty else { return }
-        try require(.subscription(pattern: access.pattern), isNamed: true, of: caller)
+        try require(.subscription(pattern: access.pattern), isNameInRequest: true, of: caller)
     }
 
     /// Authorizes and looks up one topic of a request that reports errors per topic.
@@ -60,7 +60,9 @@ extension Authorizer {
         of caller: Caller
     ) -> Result<TopicImage, Failure> {
         Result { () throws(Failure) in
-            if let found = try topic(reference, in: image, for: operation.onTopics, of: caller) {
+            if let found = try topic(
+                reference, in: image, for: operation.topicPermission, of: caller)
+            {
                 return found
             }
             throw reference.id == .zero

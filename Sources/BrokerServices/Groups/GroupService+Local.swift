@@ -71,13 +71,13 @@ extension GroupService {
             timer.cancel()
             part.cancel()
         }
-        serveLocally(.participate, group, part) { partition, part in partition.perform(part, input)
+        serveLocally(.membership, group, part) { partition, part in partition.perform(part, input)
         }
     }
 
     /// Serves a ConsumerGroupHeartbeat request (KIP-848).
     package func heartbeat(_ member: MemberHeartbeat, _ call: ServiceCall<GroupResponse>) {
-        serveLocally(.participate, member.group, call) { [self] partition, call in
+        serveLocally(.membership, member.group, call) { [self] partition, call in
             partition.serve(call) { [self] groups throws(Failure) in
                 try authorize(member, at: groups.coordinator, of: call.caller)
                 try groups.perform(call) { .heartbeat(member, $0) }

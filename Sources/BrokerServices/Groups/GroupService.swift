@@ -56,7 +56,7 @@ package final class GroupService: Sendable {
         classicTopics topics: @autoclosure () -> [String], in group: String, of caller: Caller
     ) throws(Failure) {
         guard authorizer.mode != .off else { return }
-        try authorize(GroupAccess(.participate, group, topics: topics()), of: caller)
+        try authorize(GroupAccess(.membership, group, topics: topics()), of: caller)
     }
 
     /// Checks a heartbeat against the member's whole subscription, of which it carries only the changes.
@@ -68,12 +68,12 @@ package final class GroupService: Sendable {
         let subscription = coordinator.subscription(after: heartbeat)
         for topic in subscription.topics {
             try authorizer.require(
-                GroupOperation.participate.onTopics, .topic(topic),
-                isNamed: heartbeat.topics != nil, of: caller)
+                GroupOperation.membership.topicPermission, .topic(topic),
+                isNameInRequest: heartbeat.topics != nil, of: caller)
         }
         guard !subscription.pattern.isEmpty else { return }
         try authorizer.require(
-            .subscription(pattern: subscription.pattern), isNamed: true, of: caller)
+            .subscription(pattern: subscription.pattern), isNameInRequest: true, of: caller)
     }
 
     /// Checks the topics of an assignment, before a member's stream delivers it.
@@ -96,7 +96,8 @@ package final class GroupService: Sendable {
             // A member that loses the read permission must release its partitions to the others.
             let reads = authorizer.allows(.read, .topic(topic), to: caller)
             try authorizer.require(
-                reads ? .read : operation.onTopics, .topic(topic), isNamed: false, of: caller)
+                reads ? .read : operation.topicPermission, .topic(topic), isNameInRequest: false,
+                of: caller)
         }
     }
 
@@ -107,7 +108,7 @@ package final class GroupService: Sendable {
         guard authorizer.mode != .off else { return }
         for topic in Set(topics()).sorted() {
             try authorizer.require(
-                .describe, .topic(topic), isNamed: false, of: caller.withoutGrants)
+                .describe, .topic(topic), isNameInRequest: false, of: caller.withoutGrants)
         }
     }
 

@@ -6,7 +6,7 @@ import Records
 extension PartitionFetcher {
     /// Decodes a fetch response and buffers its records from `position` on.
     func fetched(
-        _ bytes: ByteBuffer, from position: Offset, by step: ReadReplicaRouter.Target
+        _ bytes: ByteBuffer, from position: Offset, target: ReadReplicaRouter.Target
     ) throws(Failure) {
         do {
             var response = try FetchResponseView(decoding: bytes)
@@ -17,7 +17,7 @@ extension PartitionFetcher {
             corruptResponseCount = 0
             outOfRangeCount = 0
             failures = nil
-            if case .leader(let sendsRack) = step {
+            if case .leader(let sendsRack) = target {
                 isLeaderIsolated = response.isIsolated
                 if sendsRack {
                     router.setPreferredReplica(response.preferredReplica, now: core.now)

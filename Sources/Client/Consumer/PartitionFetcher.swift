@@ -298,7 +298,7 @@ final class PartitionFetcher: @unchecked Sendable {
 
     func fetch(from position: Offset) {
         guard checkBufferSpace() else { return }
-        let step = nextTarget()
+        let target = nextTarget()
         var request = WireFetchRequest()
         request.topic = assignment.topic
         request.partition = assignment.partition
@@ -309,7 +309,7 @@ final class PartitionFetcher: @unchecked Sendable {
         // The first fetch does not wait, so that the lag is known early.
         var wait = hasHighWatermark ? configuration.maxWait : .zero
         var replica: NodeID?
-        switch step {
+        switch target {
         case .leader(let sendsRack):
             if sendsRack { request.rack = configuration.rack ?? "" }
         case .replica(let broker):
@@ -329,7 +329,7 @@ final class PartitionFetcher: @unchecked Sendable {
             request.currentLeaderEpoch = epoch.rawValue
             return try ByteBuffer.encoding(request)
         } onResponse: { bytes throws(Failure) in
-            try self.fetched(bytes, from: position, by: step)
+            try self.fetched(bytes, from: position, target: target)
             self.advance()
         }
     }

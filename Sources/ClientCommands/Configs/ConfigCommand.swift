@@ -40,7 +40,7 @@ struct ConfigKeysCommand: AsyncParsableCommand {
         let keys = NodeConfiguration.keys
         let json = keys.map { key in
             JSONValue.object([
-                ("name", .string(key.name)), ("type", .string(key.form)),
+                ("name", .string(key.name)), ("type", .string(key.formatDescription)),
                 ("default", .string(key.defaultText)),
                 ("environment", .string(key.environmentVariable)),
                 ("documentation", .string(key.documentation)),
@@ -50,7 +50,7 @@ struct ConfigKeysCommand: AsyncParsableCommand {
             """
             \(key.name)
                 \(key.documentation)
-                Value: \(key.form). Default: \(key.defaultText.isEmpty ? "none" : key.defaultText).
+                Value: \(key.formatDescription). Default: \(key.defaultText.isEmpty ? "none" : key.defaultText).
                 Environment: \(key.environmentVariable)
 
             """

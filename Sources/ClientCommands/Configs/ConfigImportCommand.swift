@@ -28,7 +28,7 @@ struct ConfigImportCommand: ParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "The half of a combined node to translate. Defaults to the broker.",
+            "The role to translate, if process.roles has both. Defaults to the broker.",
             valueName: "broker|controller"),
         transform: { (text: String) throws -> NodeConfiguration.Role in
             guard let role = NodeConfiguration.Role(rawValue: text) else {

@@ -29,7 +29,7 @@ package struct KafkaImport: Sendable {
     ///
     /// - Parameters:
     ///   - properties: The text of a `server.properties` file, or of a file with one variable per line.
-    ///   - role: The half of a combined node to translate; by default the broker.
+    ///   - role: The role to translate, if process.roles has both; by default the broker.
     /// - Throws: if a line or override is malformed, or the node does not have `role`.
     package init(
         properties: String?, path: String, environment: [String: String] = [:],
@@ -191,7 +191,7 @@ package struct KafkaImport: Sendable {
                 return .translated(entry.key, String(range.upperBound), "this is the maximum")
             }
         }
-        return .refused("the value must be \(key.form)")
+        return .refused("the value must be \(key.formatDescription)")
     }
 
     private func adaptAdvertised(_ addresses: [ListenerAddress], of entry: ConfigurationEntry)

@@ -53,7 +53,7 @@ extension KafkaAdmin {
             do throws(Failure) {
                 if let name = known?.name ?? topic.name {
                     try services.cluster.authorize(
-                        .deleteTopic(name, isNamed: topic.topicID == .zero), of: caller)
+                        .deleteTopic(name, isNameInRequest: topic.topicID == .zero), of: caller)
                 }
                 if repeated.contains(known?.name ?? topic.key) { throw Failure.repeatedResource }
                 guard topic.topicID == .zero ? topic.name != nil : (topic.name ?? "").isEmpty else {

@@ -38,7 +38,7 @@ extension KafkaGroups {
         let member = ClassicMemberID(
             group: request.groupID, member: request.memberID, instance: request.groupInstanceID,
             generation: request.generationID)
-        perform(call, in: request.groupID, as: .participate) {
+        perform(call, in: request.groupID, as: .membership) {
             .classicHeartbeat(member, $0)
         } completion: { result in
             call.respond(Kafka.Heartbeat.Response(error: result.groupError))
@@ -70,7 +70,7 @@ extension KafkaGroups {
                             error: error)
                     }))
         }
-        groups.serveAllLocally(.participate, members.map { _ in group }, parts) {
+        groups.serveAllLocally(.membership, members.map { _ in group }, parts) {
             index, partition, part in
             let member = members[index]
             partition.perform(part) {

@@ -86,7 +86,7 @@ struct KafkaShareGroups: Sendable {
         _ request: Kafka.ShareGroupHeartbeat.Request, for call: KafkaCall<Kafka.ShareGroupHeartbeat>
     ) throws(Failure) -> Kafka.ShareGroupHeartbeat.Response {
         let (group, id) = try admit(
-            request.groupID, request.memberID, to: .participate, of: call.caller)
+            request.groupID, request.memberID, to: .membership, of: call.caller)
         let topics = request.subscribedTopicNames
         guard
             topics.map({ $0.count <= Self.maxCount && $0.allSatisfy { $0.utf8.count < 256 } })
@@ -98,7 +98,7 @@ struct KafkaShareGroups: Sendable {
             )
         }
         try service.authorize(
-            GroupAccess(.participate, group, topics: topics ?? []), of: call.caller)
+            GroupAccess(.membership, group, topics: topics ?? []), of: call.caller)
         // Admin clients expect the members at the broker that FindCoordinator names. A member may leave anywhere.
         if request.memberEpoch >= 0 { try groups.coordinators.checkNotElsewhere(group) }
         let (image, visibility) = (service.image, service.visibility(for: call.caller))

@@ -6,7 +6,7 @@ extension DevPlan {
     /// With these first ports, all ports are below Linux's ephemeral range, so no outgoing connection takes one.
     private static let firstPorts = 10_000..<22_000
 
-    /// Returns a plan whose ports are free, and claims them until this process exits.
+    /// Returns a plan whose ports are free, and reserves them until this process exits.
     ///
     /// - Parameters:
     ///   - previous: The first port of the previous run, which clients may still be using.
@@ -19,11 +19,12 @@ extension DevPlan {
         for port in ports.prefix(200) {
             let candidate = plan(port)
             let endpoints = candidate.nodes.flatMap(\.listeners).map(\.bound)
-            let claims = endpoints.compactMap { PortProbe.claim($0.port) }
-            if claims.count == endpoints.count, !endpoints.contains(where: PortProbe.isInUse) {
+            let reservations = endpoints.compactMap { PortProbe.reserve($0.port) }
+            if reservations.count == endpoints.count, !endpoints.contains(where: PortProbe.isInUse)
+            {
                 return candidate
             }
-            for descriptor in claims { close(descriptor) }
+            for descriptor in reservations { close(descriptor) }
         }
         throw CommandFailure("found no free ports; choose the first one with --port")
     }

@@ -5,8 +5,8 @@ package import Essentials
 /// An administrative operation on topics or the cluster.
 package enum AdminOperation: Sendable {
     case createTopic(String)
-    /// `isNamed` is false if the caller has sent only the topic's id.
-    case deleteTopic(String, isNamed: Bool = true)
+    /// `isNameInRequest` is false if the caller has sent only the topic's id.
+    case deleteTopic(String, isNameInRequest: Bool = true)
     case createPartitions(topic: String)
     /// `topic` is `nil` for the configs of brokers and the cluster.
     case describeConfigs(topic: String?)
@@ -37,8 +37,8 @@ extension Authorizer {
         switch operation {
         case .createTopic(let name):
             try requireCreation(ofTopic: name, of: caller)
-        case .deleteTopic(let name, let isNamed):
-            try require(.delete, .topic(name), isNamed: isNamed, of: caller)
+        case .deleteTopic(let name, let isNameInRequest):
+            try require(.delete, .topic(name), isNameInRequest: isNameInRequest, of: caller)
             try requireTopicDeletionEnabled()
         case .createPartitions(let topic):
             try require(.alter, .topic(topic), of: caller)

@@ -59,24 +59,26 @@ package final class Authorizer: Sendable {
 
     /// Checks a permission, and records it in the caller's `Grants`.
     ///
-    /// - Parameter isNamed: whether the caller sent the resource's name.
+    /// - Parameter isNameInRequest: whether the caller sent the resource's name.
     /// - Throws: the resource's `…_AUTHORIZATION_FAILED`, which is also reported to the audit log.
     package func require(
-        _ operation: AccessOperation, _ resource: AccessResource, isNamed: Bool = true,
+        _ operation: AccessOperation, _ resource: AccessResource, isNameInRequest: Bool = true,
         of caller: Caller
     ) throws(Failure) {
         // Credential revocation and the audit log also work without ACLs.
         guard mode != .off || caller.grants != nil || audit.file != nil else { return }
-        try require(.operation(operation, resource), isNamed: isNamed, of: caller)
+        try require(.operation(operation, resource), isNameInRequest: isNameInRequest, of: caller)
     }
 
-    package func require(_ permission: Permission, isNamed: Bool, of caller: Caller) throws(Failure)
+    package func require(_ permission: Permission, isNameInRequest: Bool, of caller: Caller)
+        throws(Failure)
     {
         let version = version
         switch permission {
         case .operation(let operation, let resource):
             if mode != .off {
-                try check(operation, ACL.Scope(resource), isNamed: isNamed, of: caller)
+                try check(
+                    operation, ACL.Scope(resource), isNameInRequest: isNameInRequest, of: caller)
             }
             switch operation {
             case .create, .delete, .alter, .alterConfigs: audit.file?.recordAdministrator(caller)
@@ -100,7 +102,7 @@ package final class Authorizer: Sendable {
             return image.topic(named: reference.name)
         }
         guard let topic = image.topics[reference.id] else { return nil }
-        try require(operation, .topic(topic.name), isNamed: false, of: caller)
+        try require(operation, .topic(topic.name), isNameInRequest: false, of: caller)
         return topic
     }
 
@@ -137,7 +139,7 @@ package final class Authorizer: Sendable {
         let prefix = expression.commonPrefix
         let scope = ACL.Scope(
             .topic(prefix.isEmpty ? "*" : prefix), isPrefix: !prefix.isEmpty)
-        try check(.describe, scope, isNamed: true, of: caller)
+        try check(.describe, scope, isNameInRequest: true, of: caller)
         guard !caller.isNode, let image else { return }
         let hiding = policy.denial(
             of: .describe, onTopicsUnder: prefix, user: caller.principal.name, host: caller.host,
@@ -150,7 +152,7 @@ package final class Authorizer: Sendable {
     }
 
     private func check(
-        _ operation: AccessOperation, _ scope: ACL.Scope, isNamed: Bool, of caller: Caller
+        _ operation: AccessOperation, _ scope: ACL.Scope, isNameInRequest: Bool, of caller: Caller
     ) throws(Failure) {
         guard let result = decision(operation, scope, caller) else {
             if mode == .enforce { throw Self.notReady }
@@ -163,7 +165,8 @@ package final class Authorizer: Sendable {
         let kind = scope.resource.kind
         // X8: the error names a resource only if the caller sent the name or may describe the resource.
         let isHidden =
-            !isNamed && kind != .cluster && !aclsAllow(.describe, scope.resource, to: caller)
+            !isNameInRequest && kind != .cluster
+            && !aclsAllow(.describe, scope.resource, to: caller)
         try deny(
             caller, operation, scope.resource, denied, result,
             redacted: isHidden

@@ -94,7 +94,7 @@ package final class Grants: RevocableGrants {
         }
         do throws(Failure) {
             for permission in permissions {
-                try authorizer.require(permission, isNamed: false, of: caller)
+                try authorizer.require(permission, isNameInRequest: false, of: caller)
             }
             return nil
         } catch {

@@ -10,7 +10,7 @@ extension GroupsHandler {
     /// Joins the client to a group for as long as its stream is open.
     func join(_ request: WireJoinGroupRequest, _ call: ServerCall) {
         let access = GroupAccess(
-            .participate, request.group, topics: request.topics, pattern: request.topicPattern)
+            .membership, request.group, topics: request.topics, pattern: request.topicPattern)
         findCoordinator(for: access, call) { coordinator throws(Failure) in
             let records =
                 request.hasRecords

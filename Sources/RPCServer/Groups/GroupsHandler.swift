@@ -26,7 +26,7 @@ struct GroupsHandler: Sendable {
         serve(
             "UpdateMember", in: &router, maxRequestBytes: Router.largeRequestBytes,
             access: { GroupAccess($0) }, here: update)
-        serve("Leave", in: &router, access: { GroupAccess(.participate, $0.group) }, here: leave)
+        serve("Leave", in: &router, access: { GroupAccess(.membership, $0.group) }, here: leave)
         serve(
             "CommitOffsets", in: &router,
             access: { GroupAccess(.consume, $0.group, topics: $0.offsets.map(\.topic)) },
@@ -148,7 +148,7 @@ extension GroupAccess {
 
     fileprivate init(_ request: WireUpdateMemberRequest) {
         self.init(
-            .participate, request.group, partitions: request.proposal.members.flatMap(\.partitions))
+            .membership, request.group, partitions: request.proposal.members.flatMap(\.partitions))
         topics += request.topics.map { TopicReference(name: $0) }
         pattern = request.topicPattern
     }

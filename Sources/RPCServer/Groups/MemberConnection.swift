@@ -135,7 +135,7 @@ final class MemberConnection: @unchecked Sendable {
             hasHadPartitions = hasHadPartitions || !assignment.partitions.isEmpty
             guard hasHadPartitions else { return }
             try groups.authorize(
-                records == nil ? .participate : .consume,
+                records == nil ? .membership : .consume,
                 assigned: assignment.partitions.map(\.topic), in: group, of: call.caller)
         case .task(let task)?:
             try groups.authorize(disclosureOf: task.partitions.map(\.topic), to: call.caller)

@@ -184,7 +184,7 @@ final class MemberRecords: @unchecked Sendable {
         let fetch = part { (result: Result<FetchOutcome, Failure>) in
             guard case .fetching = reader.phase else { return }
             reader.phase = .idle
-            self.fetched(result, of: reader, from: position, by: step)
+            self.fetched(result, of: reader, from: position, routeStep: step)
         }
         reader.phase = .fetching(fetch)
         switch step {
@@ -198,7 +198,7 @@ final class MemberRecords: @unchecked Sendable {
 
     private func fetched(
         _ result: Result<FetchOutcome, Failure>, of reader: PartitionReader, from position: Offset,
-        by step: RelayedRoute.Step
+        routeStep step: RelayedRoute.Step
     ) {
         switch (result, step) {
         case (.success(let outcome), .leader(selectsReplica: true)):

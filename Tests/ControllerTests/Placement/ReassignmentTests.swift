@@ -108,8 +108,8 @@ import Testing
         cluster.kill(1)
         #expect(try cluster.partition("one").leader == nil)
         // A replica with a partial copy is never elected automatically.
-        cluster.commit(cluster.state.electByLogs(now: cluster.now))
-        cluster.commit(cluster.state.electByLogs(now: cluster.now + .seconds(90)))
+        cluster.commit(cluster.state.electByLogComparison(now: cluster.now))
+        cluster.commit(cluster.state.electByLogComparison(now: cluster.now + .seconds(90)))
         #expect(try cluster.partition("one").leader == nil)
         let election = ElectionRequest(
             kind: .unclean, partitions: [.init(topic: "one", partition: 0)])

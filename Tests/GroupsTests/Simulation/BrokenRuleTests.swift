@@ -6,7 +6,7 @@
     /// The simulation must detect each disabled rule within a bounded number of seeds.
     @Suite struct BrokenRuleTests {
         /// Needs a message delayed across several group changes, which random faults rarely produce.
-        private static let rare = BrokenRule.oldReportsRelease
+        private static let rare = BrokenRule.staleEpochCompletesRevocation
 
         @Test(arguments: BrokenRule.allCases.filter { $0 != rare })
         func brokenRuleIsFound(rule: BrokenRule) {

@@ -152,7 +152,7 @@ extension GroupSimulation {
 
     private func release(_ coordination: Coordination) {
         while let next = coordination.held.first,
-            next.end <= coordination.committed || brokenRule == .answerBeforeCommit
+            next.end <= coordination.committed || brokenRule == .respondBeforeCommit
         {
             coordination.held.removeFirst()
             for (call, result) in next.output.responses {
