@@ -4,6 +4,7 @@ private let noThrottledReplicas =
     "Has no effect: the replication throttle applies to all replicas that are being added."
 private let noThreadPool = "Has no effect: Millrace has no such thread pool."
 private let noCleanerTuning = "Has no effect: the log cleaner uses a fixed value."
+private let noStreamsProtocol = "Has no effect: Kafka Streams uses the classic group protocol."
 private let noAssignmentTuning =
     "Has no effect: the coordinator decides when to compute an assignment."
 
@@ -24,7 +25,9 @@ package class CompatibilitySettings: CoordinatorSettings, @unchecked Sendable {
     package let internalSegmentBytes = Setting(
         topic: "internal.segment.bytes",
         .optional(.bytes(1...Int64(Int32.max)), none: String(Int32.max)), default: Int?.none,
-        documentation: "Overrides segment.bytes. Tests for Kafka 4 use it to get small segments.")
+        documentation:
+            "Overrides segment.bytes, but as a cluster default not a topic's own. Tests for "
+            + "Kafka 4 use it to get small segments.")
     package let segmentJitter = Setting(
         topic: "segment.jitter.ms", brokerName: "log.roll.jitter.ms",
         .integer(0...Int64.max, unit: "milliseconds"), default: 0,
@@ -35,9 +38,9 @@ package class CompatibilitySettings: CoordinatorSettings, @unchecked Sendable {
             "Has no effect: flush.policy decides whether segment files are extended ahead of "
             + "appends.")
     package let gzipLevel = Setting(
-        topic: "compression.gzip.level", brokerName: "compression.gzip.level", .integer(-1...9),
+        topic: "compression.gzip.level", brokerName: "compression.gzip.level", .gzipLevel,
         default: -1,
-        documentation: noCompressionLevel)
+        documentation: noCompressionLevel + " As in Kafka, 0 is invalid.")
     package let lz4Level = Setting(
         topic: "compression.lz4.level", brokerName: "compression.lz4.level", .integer(1...17),
         default: 9,
@@ -136,6 +139,68 @@ package class CompatibilitySettings: CoordinatorSettings, @unchecked Sendable {
         group: "share.heartbeat.interval.ms", .integer(1...Int64(Int32.max), unit: "milliseconds"),
         default: 2_000,
         documentation: "Has no effect: members send a heartbeat every two seconds.")
+    package let consumerAssignorOffload = Setting(
+        group: "consumer.assignor.offload.enable", .boolean, default: true,
+        documentation: noAssignmentTuning)
+    package let shareAssignorOffload = Setting(
+        group: "share.assignor.offload.enable", .boolean, default: true,
+        documentation: noAssignmentTuning)
+    package let shareMaxRecordLocks = Setting(
+        group: "share.partition.max.record.locks", .integer(100...Int64(Int32.max)),
+        default: 10_000,
+        documentation: "Has no effect: consumers can hold 10,000 records of each partition.")
+    package let shareExplicitDefaults = Setting(
+        group: "share.explicit.defaults",
+        .text("comma-separated config names", read: { $0 }, write: { (names: String) in names }),
+        default: "",
+        documentation:
+            "Has no effect: brokers note here which share group settings Kafka's tools have "
+            + "set to their default values, to describe them as set.")
+    package let deadLetterTopicName = Setting(
+        group: "errors.deadletterqueue.topic.name", .noDeadLetterTopic, default: "",
+        documentation: "Has no effect, and must be empty.")
+    package let deadLetterCopiesRecord = Setting(
+        group: "errors.deadletterqueue.copy.record.enable", .boolean, default: true,
+        documentation: "Has no effect: a dead letter is always a copy of the record.")
+    package let streamsSessionTimeout = Setting(
+        group: "streams.session.timeout.ms", .integer(1...Int64(Int32.max), unit: "milliseconds"),
+        default: 45_000,
+        documentation: noStreamsProtocol)
+    package let streamsHeartbeatInterval = Setting(
+        group: "streams.heartbeat.interval.ms",
+        .integer(1...Int64(Int32.max), unit: "milliseconds"), default: 5_000,
+        documentation: noStreamsProtocol)
+    package let streamsStandbyReplicas = Setting(
+        group: "streams.num.standby.replicas", .integer(0...Int64(Int32.max)), default: 0,
+        documentation: noStreamsProtocol)
+    package let streamsWarmupReplicas = Setting(
+        group: "streams.num.warmup.replicas", .integer(0...Int64(Int32.max)), default: 2,
+        documentation: noStreamsProtocol)
+    package let streamsInitialRebalanceDelay = Setting(
+        group: "streams.initial.rebalance.delay.ms",
+        .integer(0...Int64(Int32.max), unit: "milliseconds"), default: 3_000,
+        documentation: noStreamsProtocol)
+    package let streamsAssignmentInterval = Setting(
+        group: "streams.assignment.interval.ms",
+        .integer(0...Int64(Int32.max), unit: "milliseconds"), default: 1_000,
+        documentation: noStreamsProtocol)
+    package let streamsAssignorOffload = Setting(
+        group: "streams.assignor.offload.enable", .boolean, default: true,
+        documentation: noStreamsProtocol)
+    package let streamsTaskOffsetInterval = Setting(
+        group: "streams.task.offset.interval.ms",
+        .integer(1...Int64(Int32.max), unit: "milliseconds"), default: 60_000,
+        documentation: noStreamsProtocol)
+    package let streamsRecoveryLag = Setting(
+        group: "streams.acceptable.recovery.lag", .integer(0...Int64.max), default: 10_000,
+        documentation: noStreamsProtocol)
+}
+
+extension SettingType<Int> {
+    fileprivate static var gzipLevel: Self {
+        Self(
+            format: .integer(-1...9), read: { Int($0) == 0 ? nil : Int($0) }, write: { String($0) })
+    }
 }
 
 extension SettingType<Bool> {
@@ -147,6 +212,12 @@ extension SettingType<Bool> {
 }
 
 extension SettingType<String> {
+    fileprivate static var noDeadLetterTopic: Self {
+        .text(
+            "only an empty name (`millrace group configure` sets a dead-letter topic)",
+            read: { $0.isEmpty ? $0 : nil }, write: { $0 })
+    }
+
     fileprivate static var kafkaVersion: Self {
         .text(
             "a Kafka version such as 3.0 or 3.0-IV1",

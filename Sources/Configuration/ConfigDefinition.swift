@@ -34,6 +34,9 @@ package struct ConfigDefinition: Sendable {
         }
         let value = value.trimmingWhitespace
         if values.allows(value), canonical(value) != nil { return nil }
+        if case .integer = values, values.allows(value) {
+            return "\(name) takes \(values.dynamicConfigDescription), except \(value)"
+        }
         return "\(name) takes \(values.dynamicConfigDescription), not '\(value)'"
     }
 

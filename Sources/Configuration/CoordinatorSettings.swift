@@ -24,6 +24,9 @@ package class CoordinatorSettings: StorageSettings, @unchecked Sendable {
         documentation:
             "Overrides group.consumer.heartbeat.interval.ms for Kafka clients with "
             + "group.protocol=consumer.")
+    package let shareAllowsRenewal = Setting(
+        group: "share.renew.acknowledge.enable", .boolean, default: true,
+        documentation: "Whether Kafka's share consumers may renew their acquisition locks.")
     package let groupMinSessionTimeout = Setting(
         broker: "group.min.session.timeout.ms", .milliseconds(1...Int64(Int32.max)),
         default: .seconds(1),

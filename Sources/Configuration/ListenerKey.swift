@@ -6,18 +6,18 @@ package struct ListenerKey {
     package static let supported = [
         "ssl.certificate.location", "ssl.key.location", "ssl.ca.location", "ssl.client.auth",
         "ssl.principal.mapping.rules", "ssl.min.protocol", "sasl.enabled.mechanisms",
-        "max.connections", "connections.max.idle.ms",
+        "max.connections", "max.connection.creation.rate", "connections.max.idle.ms",
     ]
     private static let prefix = "listener.name."
 
     let listener: String
-    let key: String
+    package let key: String
 
     var name: String { "\(Self.prefix)\(listener.lowercased()).\(key)" }
 }
 
 extension ListenerKey {
-    init?(_ name: String) {
+    package init?(_ name: String) {
         guard
             let parts = name.removingBytes(ofPrefix: Self.prefix)?.split(
                 separator: ".", maxSplits: 1), parts.count == 2

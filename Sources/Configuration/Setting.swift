@@ -72,9 +72,9 @@ package final class Setting<Value: Sendable>: Sendable {
     /// Declares a dynamic broker config, which can also be set cluster-wide or statically under the same name.
     convenience init(
         broker name: String, _ type: SettingType<Value>, default defaultValue: Value,
-        documentation: String
+        _ defaultText: String? = nil, documentation: String
     ) {
-        self.init(StaticKey(name), (name, .brokers), type, defaultValue, nil, documentation)
+        self.init(StaticKey(name), (name, .brokers), type, defaultValue, defaultText, documentation)
     }
 
     /// Declares a cluster config, which defaults to the active controller's static configuration.

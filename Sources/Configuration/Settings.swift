@@ -17,8 +17,9 @@ package final class Settings: CompatibilitySettings, @unchecked Sendable {
     // MARK: Threads, connections and memory
 
     package let recoveryThreads = Setting(
-        "num.recovery.threads.per.data.dir", .integer(1...1024), default: 2,
-        documentation: "The number of threads per log directory that open, recover and close logs.")
+        broker: "num.recovery.threads.per.data.dir", .integer(1...1024), default: 2,
+        documentation: "The number of threads per log directory that open, recover and close logs. "
+            + "A dynamic value is stored, but has no effect.")
     package let maxOpenFiles = Setting(
         "log.max.open.files", .optional(.integer(16...1 << 30)), default: Int?.none,
         "half of the process's file descriptor limit",
@@ -26,8 +27,9 @@ package final class Settings: CompatibilitySettings, @unchecked Sendable {
             "The maximum number of open log files. The least recently used are closed first.")
     /// If unset, `load` sets it to the number of cores.
     package let networkThreads = Setting(
-        "num.network.threads", .integer(1...1024), default: 1, "the number of cores",
-        documentation: "The number of event loops that serve connections and partitions.")
+        broker: "num.network.threads", .integer(1...1024), default: 1, "the number of cores",
+        documentation: "The number of event loops that serve connections and partitions. "
+            + "A dynamic value is stored, but has no effect.")
     package let requestMaxBytes = Setting(
         "socket.request.max.bytes", .bytes(65_536...1 << 30), default: 64 << 20,
         documentation: "The maximum size of a request.")
@@ -46,6 +48,12 @@ package final class Settings: CompatibilitySettings, @unchecked Sendable {
         broker: "max.connections.per.ip.overrides", .hostCounts, default: [String: Int](),
         documentation:
             "Overrides of max.connections.per.ip for individual IP addresses or host names.")
+    package let maxConnectionRate = Setting(
+        broker: "max.connection.creation.rate",
+        .optional(.integer(0...Int64(Int32.max)), none: String(Int32.max)), default: Int?.none,
+        documentation:
+            "The maximum number of new connections per second, per listener; 0 acts as 1. Further "
+            + "ones are closed, unless they come from other nodes.")
     package let connectionsMaxIdle = Setting(
         "connections.max.idle.ms", .milliseconds(1_000...Int64(Int32.max)),
         default: .seconds(600),

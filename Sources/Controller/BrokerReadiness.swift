@@ -24,6 +24,8 @@ package struct BrokerReport: Equatable, Sendable {
     /// The replication factor of internal topics, if the broker's configuration has one.
     package var internalReplicationFactor: Int?
     package var internalSegmentBytes: Int?
+    /// The size of the largest batch that it can receive; `nil` from release 0.9.0.
+    package var maxBatchBytes: Int?
 
     package init() {}
 }

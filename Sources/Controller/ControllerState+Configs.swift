@@ -149,6 +149,10 @@ extension ControllerState {
                 change.value.flatMap(all.cleanupPolicy.read) != [.compact]
             else { return }
             try InternalTopics.protect(topic, from: "have a cleanup.policy other than compact")
+        case (_, all.maxMessageBytes.name):
+            if let bytes = change.value.flatMap(all.maxMessageBytes.read) {
+                try checkBrokersReceive(batchBytes: bytes)
+            }
         case (_, all.minCompactionLag.name), (_, all.maxCompactionLag.name):
             let settings = next.settings(of: change.resource, node: options.node)
             guard let longest = settings.maxCompactionLag, settings.minCompactionLag > longest
@@ -161,6 +165,20 @@ extension ControllerState {
             try checkConfigs(ofGroup: group, in: next)
         default: break
         }
+    }
+
+    /// Rejects a batch size that a broker has reported it cannot receive; any broker may come to lead the topic.
+    private func checkBrokersReceive(batchBytes: Int) throws(Failure) {
+        let limits = image.brokers.values.compactMap { broker -> (Int, NodeID)? in
+            guard let bytes = readiness.report(of: broker)?.maxBatchBytes else { return nil }
+            return (bytes, broker.id)
+        }
+        guard let (limit, broker) = limits.min(by: { $0 < $1 }), batchBytes > limit else { return }
+        throw Failure(
+            .invalidConfig,
+            "max.message.bytes \(batchBytes) is more than broker \(broker) can receive; use at most \(limit), "
+                + "or raise its socket.request.max.bytes and queued.max.*.bytes to those of the controllers"
+        )
     }
 
     /// Rejects what release 0.9.0 would ignore, so that it would delete records by another policy, or could not replay.
@@ -253,7 +271,7 @@ extension ConfigDefinition {
             throw Failure(
                 .invalidConfig, "\(name) is a broker config; for a topic, set \(definition.name)")
         }
-        if NodeConfiguration.key(name) != nil {
+        if NodeConfiguration.key(ListenerKey(name)?.key ?? name) != nil {
             throw Failure(
                 .invalidConfig,
                 "\(name) is read when a node starts: change it in the node's own configuration "

@@ -14,6 +14,8 @@ struct KafkaTopicCreation: Sendable {
 
     /// The maximum number of topics that one request creates automatically.
     private static let maxAutoCreations = 100
+    /// The maximum number of topics whose configs a validation returns, because no quota limits validations.
+    private static let maxPreviews = 1_000
 
     func createTopics(
         _ request: Kafka.CreateTopics.Request, _ context: KafkaContext
@@ -30,19 +32,27 @@ struct KafkaTopicCreation: Sendable {
         let quota = KafkaMutationQuota(
             Kafka.CreateTopics.self, context, usage: admin.services.cluster.usage)
         let repeated = request.topics.repeatedKeys { $0.name }
+        let topics = request.topics.withoutRepetition(by: { $0.name })
         // Stop if the client has disconnected; it will retry.
-        for topic in request.topics.withoutRepetition(by: { $0.name }) where !Task.isCancelled {
+        for topic in topics where !Task.isCancelled {
             response.topics.append(
                 await create(
                     topic, isRepeated: repeated.contains(topic.name),
                     validateOnly: request.validateOnly, within: quota, for: context.caller))
         }
-        guard !request.validateOnly else { return response }
-        await admin.spread.waitForAllBrokers()
-        response.throttleMilliseconds = quota.throttleMilliseconds
+        if !request.validateOnly {
+            await admin.spread.waitForAllBrokers()
+            response.throttleMilliseconds = quota.throttleMilliseconds
+        }
         guard context.version >= 5 else { return response }
         for index in response.topics.indices where response.topics[index].error == nil {
-            await addConfigs(to: &response.topics[index], for: context.caller)
+            if request.validateOnly, index >= Self.maxPreviews {
+                response.topics[index].configError = .policyViolation
+                continue
+            }
+            await addConfigs(
+                to: &response.topics[index], proposed: request.validateOnly ? topics[index] : nil,
+                for: context.caller)
         }
         return response
     }
@@ -78,18 +88,32 @@ struct KafkaTopicCreation: Sendable {
     }
 
     /// Adds a new topic's configs to its result, or the error that prevented reading them.
-    private func addConfigs(to topic: inout Kafka.CreateTopics.Response.Topic, for caller: Caller)
+    ///
+    /// - Parameter proposed: the request, if it was only validated.
+    private func addConfigs(
+        to topic: inout Kafka.CreateTopics.Response.Topic,
+        proposed: Kafka.CreateTopics.Request.Topic?, for caller: Caller
+    )
         async
     {
         do throws(Failure) {
-            topic.configs = try await admin.configs(of: .configs(.topic(topic.name)), for: caller)
-                .map {
-                    config in
-                    let wire = config.wire(synonyms: false, documentation: false)
-                    return Kafka.CreateTopics.Response.Topic.Config(
-                        name: wire.name, value: wire.value, readOnly: wire.readOnly,
-                        configSource: wire.configSource)
-                }
+            let configs: [KafkaConfig]
+            if let proposed {
+                try admin.services.cluster.authorize(
+                    .describeConfigs(topic: topic.name), of: caller)
+                let view = admin.configView
+                configs = view.topic(
+                    topic.name,
+                    proposed: (try NewTopic(proposed, view).configs, Int(topic.replicationFactor)))
+            } else {
+                configs = try await admin.configs(of: .configs(.topic(topic.name)), for: caller)
+            }
+            topic.configs = configs.map { config in
+                let wire = config.wire(synonyms: false, documentation: false)
+                return Kafka.CreateTopics.Response.Topic.Config(
+                    name: wire.name, value: wire.value, readOnly: wire.readOnly,
+                    configSource: wire.configSource)
+            }
         } catch {
             topic.configError = error.kafkaCode
         }

@@ -34,6 +34,11 @@ package struct EffectiveSettings: Equatable, Sendable {
         }
         return setting.config?.usesNodeValue == false ? setting.defaultValue : node[setting]
     }
+
+    /// Whether the resource has its own value.
+    package func overrides<Value>(_ path: KeyPath<Settings, Setting<Value>>) -> Bool {
+        own[Settings.all[keyPath: path].name] != nil
+    }
 }
 
 extension MetadataImage {

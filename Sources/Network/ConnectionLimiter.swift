@@ -7,7 +7,8 @@ import Synchronization
 /// Tracks a listener's open connections, enforces the connection limits, and closes the connections at shutdown.
 ///
 /// X2: connections of nodes do not count against the limits. A node is only identified by its first request, so an
-/// address from which a node has connected before may exceed the limits on probation.
+/// address from which a node has connected before may exceed the limits on probation. On the listener for nodes, any
+/// address may exceed the connection creation rate in that way.
 final class ConnectionLimiter: Sendable {
     private struct State {
         var connections: [ObjectIdentifier: PortConnection] = [:]
@@ -20,6 +21,15 @@ final class ConnectionLimiter: Sendable {
         var evictions = TokenBucket()
         /// Limits the warnings about hosts with too many connections.
         var warnings = TokenBucket()
+        var creations = TokenBucket()
+
+        /// Charges a new connection, unless it exceeds `rate` per second, which is also the burst.
+        mutating func admitCreation(rate: Int?, now: MonotonicTime) -> Bool {
+            guard let rate else { return true }
+            guard creations.debt(now: now) < .seconds(1) else { return false }
+            creations.take(.seconds(1) / max(rate, 1), now: now)
+            return true
+        }
 
         mutating func removeClient(_ id: ObjectIdentifier, at host: String) {
             guard clients.remove(id) != nil else { return }
@@ -37,6 +47,8 @@ final class ConnectionLimiter: Sendable {
         case refusedForHost(isLogged: Bool)
         /// Rejected by the host's quota on new connections.
         case throttled(isLogged: Bool)
+        /// Rejected only by the listener's connection creation rate.
+        case aboveRate(isLogged: Bool)
     }
 
     private static let maxNodes = 4096
@@ -45,13 +57,15 @@ final class ConnectionLimiter: Sendable {
 
     /// The limits, with overrides by IP address only.
     private let limits = Mutex(PortLimits())
+    private let servesNodes: Bool
     private let logger: Logger
 
     /// A lock, because connections open and close on all event loops.
     private let state = Mutex(State())
 
     /// - Throws: `INVALID_CONFIG` if a host with a limit override cannot be resolved.
-    init(_ limits: PortLimits, logger: Logger) throws(Failure) {
+    init(_ limits: PortLimits, servesNodes: Bool, logger: Logger) throws(Failure) {
+        self.servesNodes = servesNodes
         self.logger = logger
         try update(limits)
     }
@@ -106,6 +120,7 @@ final class ConnectionLimiter: Sendable {
         let hostLimit = limits.withLock {
             $0.maxConnectionsByHost[host] ?? $0.maxConnectionsPerHost ?? Int.max
         }
+        let rate = limits.withLock { $0.maxConnectionRate }
         let decision = state.withLock { state -> Decision in
             guard !state.isStopping else { return .refused(idleCandidates: []) }
             guard isWithinQuota else {
@@ -117,6 +132,10 @@ final class ConnectionLimiter: Sendable {
                     isLogged: state.warnings.admit(oncePer: Self.warningInterval, now: now))
             }
             guard state.clients.count >= limit else {
+                guard state.admitCreation(rate: rate, now: now) else {
+                    return .aboveRate(
+                        isLogged: state.warnings.admit(oncePer: Self.warningInterval, now: now))
+                }
                 state.connections[id] = connection
                 state.clients.insert(id)
                 state.countsByHost[host, default: 0] += 1
@@ -139,14 +158,24 @@ final class ConnectionLimiter: Sendable {
             logger.warning(
                 "refused a connection: connection_creation_rate is exceeded; see `millrace quota list`",
                 metadata: ["host": "\(host)"])
+        case .aboveRate(let isLogged):
+            guard isLogged else { break }
+            logger.warning(
+                "refusing connections of clients: max.connection.creation.rate is exceeded",
+                metadata: ["host": "\(host)"])
         case .refused(let idleCandidates):
             if !idleCandidates.isEmpty { closeIdleConnections(idleCandidates) }
         }
         let (isOpen, isOnProbation) = state.withLock { state in
             if case .accepted = decision { return (true, false) }
             // A client at a node's address still cannot open unlimited connections.
-            guard !state.isStopping, state.nodeHosts.contains(host),
-                state.connections.count - state.clients.count < max(limit, Self.maxNodes)
+            var capacity = max(limit, Self.maxNodes)
+            if !state.nodeHosts.contains(host) {
+                guard servesNodes, case .aboveRate = decision else { return (false, false) }
+                // Unknown addresses must leave room for the known ones.
+                capacity /= 2
+            }
+            guard !state.isStopping, state.connections.count - state.clients.count < capacity
             else { return (false, false) }
             state.connections[id] = connection
             return (true, true)

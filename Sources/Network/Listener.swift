@@ -25,20 +25,21 @@ package final class Listener: Sendable {
     /// - Parameters:
     ///   - host: empty for all IPv4 and IPv6 addresses.
     ///   - name: the name in `listeners`, for ACLs and logs.
+    ///   - servesNodes: whether other nodes connect to this listener.
     ///   - outerHandler: a handler that every connection must pass first, such as TLS.
     ///   - handlers: the protocols to serve; the first that recognizes a connection gets it.
     ///   - memory: the budget in which each connection gets an account.
     ///   - admitsHost: charges a new connection to the quota of its IP address, and returns whether that allows it.
     /// - Throws: the system's error, such as an `IOError` with `EADDRINUSE`.
     package static func start(
-        host: String, port: Int, name: String = "PLAINTEXT",
+        host: String, port: Int, name: String = "PLAINTEXT", servesNodes: Bool = false,
         outerHandler: (any ProtocolHandler)? = nil,
         handlers: [any ProtocolHandler],
         limits: PortLimits = PortLimits(), memory: MemoryBudget = MemoryBudget(),
         admitsHost: @escaping @Sendable (String) -> Bool = { _ in true },
         group: any EventLoopGroup, logger: Logger
     ) async throws -> Listener {
-        let connections = try ConnectionLimiter(limits, logger: logger)
+        let connections = try ConnectionLimiter(limits, servesNodes: servesNodes, logger: logger)
         let detector = ProtocolDetector(handlers: handlers)
         let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.backlog, value: 1024)

@@ -6,6 +6,8 @@ package struct PortLimits: Sendable, Hashable {
     package var maxConnectionsPerHost: Int?
     /// Overrides by IP address or host name (`max.connections.per.ip.overrides`).
     package var maxConnectionsByHost: [String: Int] = [:]
+    /// The maximum number of new connections per second (`max.connection.creation.rate`); `nil` for no limit.
+    package var maxConnectionRate: Int?
     /// The idle timeout (`connections.max.idle.ms`); it may be exceeded by an eighth.
     package var maxIdleTime: Duration = .seconds(600)
     /// How long a new connection may take to send enough bytes for protocol detection.

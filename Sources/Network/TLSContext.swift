@@ -30,6 +30,8 @@ package final class TLSContext: Sendable {
         var contents: [[UInt8]?]
         var context: NIOSSLContext
         var expiries: [Expiry]
+        /// Whether these contents have replaced others, and `reload` has not reported that yet.
+        var isNew = false
     }
 
     /// The expiry time of the certificates in a file.
@@ -82,16 +84,25 @@ package final class TLSContext: Sendable {
     /// The expiry of the certificate chain and of the CA certificates that are in use.
     package var expiries: [Expiry] { loaded.withLock { $0.expiries } }
 
-    /// Reloads the files for new connections, and returns whether they have changed.
+    /// Reloads the files for new connections, and returns whether they have changed since the last call.
     ///
     /// - Throws: as `init` does; the previous contents then stay in use.
     @discardableResult
     package func reload() throws(Failure) -> Bool {
+        try refresh(validateOnly: false)
+        return loaded.withLock { loaded in
+            defer { loaded.isNew = false }
+            return loaded.isNew
+        }
+    }
+
+    /// Reloads the files as `reload` does, but leaves it to the next `reload` to report a change.
+    package func refresh(validateOnly: Bool) throws(Failure) {
         let contents = try Self.read(sources)
-        guard loaded.withLock({ $0.contents != contents }) else { return false }
-        let new = try Self.load(contents, from: sources, as: role, requiresTLS13: requiresTLS13)
-        loaded.withLock { $0 = new }
-        return true
+        guard loaded.withLock({ $0.contents != contents }) else { return }
+        var new = try Self.load(contents, from: sources, as: role, requiresTLS13: requiresTLS13)
+        new.isNew = true
+        if !validateOnly { loaded.withLock { [new] in $0 = new } }
     }
 
     /// Appends TLS to a channel's pipeline.

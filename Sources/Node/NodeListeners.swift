@@ -38,7 +38,7 @@ struct NodeListeners: Sendable {
             do {
                 all[address.name] = try await Listener.start(
                     host: address.endpoint.host, port: address.endpoint.port,
-                    name: address.name,
+                    name: address.name, servesNodes: address.name == configuration.nodeListenerName,
                     outerHandler: tls[address.name], handlers: handlers,
                     limits: PortLimits(configuration.forListener(address.name)),
                     memory: memory,

@@ -54,7 +54,7 @@ import Testing
         "ssl.keystore.key=hunter2",
         "listener.name.plaintext.plain.sasl.jaas.config=com.example.Ldap required password=hunter2;",
         "listener.name.typo.ssl.client.auth=required", "sasl.enabled.mechanisms=GSSAPI",
-        "max.connection.creation.rate=5", "transaction.state.log.min.isr=3",
+        "quota.producer.default=5", "transaction.state.log.min.isr=3",
         "plugin.password=hunter2",
         "broker.rack=${env:RACK}",
     ])

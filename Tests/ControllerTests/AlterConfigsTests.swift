@@ -249,7 +249,7 @@ import Testing
 
     @Test func everyDefaultIsAValue() {
         // A default that depends on other settings describes the dependency.
-        let derived = ["min.insync.replicas", "default.replication.factor"]
+        let derived = ["min.insync.replicas", "num.network.threads", "default.replication.factor"]
         for definition in ConfigDefinition.all where !derived.contains(definition.name) {
             #expect(
                 definition.validationError(for: definition.defaultValue) == nil,

@@ -48,6 +48,7 @@ import Testing
     @Test func heartbeatWithReports() {
         var request = HeartbeatRequest(broker: 7, epoch: 12, appliedOffset: 40)
         var report = BrokerReport()
+        report.maxBatchBytes = 2_000_000
         request.report = report
         #expect(HeartbeatRequest(WireHeartbeatRequest(request)) == request)
         report.probes = [1: .init(epoch: 3, isReached: true), 2: .init(epoch: 5, isReached: false)]

@@ -212,13 +212,6 @@ enum KafkaKeys {
             """),
         Rule(
             .refused(
-                "there is no limit for a whole node; replace it with "
-                    + "a connection_creation_rate quota per IP address"),
-            """
-            max.connection.creation.rate
-            """),
-        Rule(
-            .refused(
                 "the cipher suites are fixed to ECDHE with AES-GCM or ChaCha20; check that your"
                     + " policy allows them before you give up this setting"),
             """

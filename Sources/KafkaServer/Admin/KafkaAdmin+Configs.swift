@@ -7,6 +7,7 @@ import Essentials
 import HashTreeCollections
 import KafkaWire
 import Metadata
+import Network
 import NodeCore
 import SwiftProtobuf
 
@@ -149,7 +150,11 @@ extension KafkaAdmin {
             return view.topic(name)
         case .configs(.group(let name)):
             let settings = try await shareSettings(of: name, for: caller)
-            return view.group(name) + ShareGroupConfig.allCases.map { $0.entry(for: settings) }
+            let explicit = view.explicitDefaults(ofGroup: name)
+            return view.group(name)
+                + ShareGroupConfig.allCases.map {
+                    $0.entry(for: settings, isSet: explicit.contains($0))
+                }
         case .configs(.clusterDefault):
             return view.cluster
         case .configs(.broker(let id)):
@@ -178,6 +183,9 @@ extension KafkaAdmin {
         switch resource {
         case .configs(.group(let name)):
             try await alter(group: name, changes, validateOnly: validateOnly, for: caller)
+        case .configs(.broker(let id)):
+            let others = try reloadKeyStores(of: id, for: changes, validateOnly: validateOnly)
+            try await store(others, of: .broker(id), validateOnly: validateOnly, for: caller)
         case .configs(let resource):
             try await store(changes, of: resource, validateOnly: validateOnly, for: caller)
         case .loggers(let id):
@@ -188,6 +196,23 @@ extension KafkaAdmin {
         }
     }
 
+    /// Reloads the TLS files that `changes` name, and returns the other changes.
+    private func reloadKeyStores(
+        of id: NodeID, for changes: [WireConfigAlteration], validateOnly: Bool
+    ) throws(Failure) -> [WireConfigAlteration] {
+        let stores = KeyStoreConfigs(configuration)
+        var listeners: Set<String> = []
+        for change in changes where KeyStoreConfigs.includes(change.name) {
+            guard let value = try change.scalarValue() else { continue }
+            try checkIsLocal(id)
+            listeners.formUnion(try stores.listenersToReload(setting: change.name, to: value))
+        }
+        for name in listeners.sorted() {
+            try services.cluster.serverTLS[name]?.refresh(validateOnly: validateOnly)
+        }
+        return changes.filter { !KeyStoreConfigs.includes($0.name) }
+    }
+
     /// Changes a group's configs in the metadata and at its share coordinator, if all changes are valid.
     private func alter(
         group: String, _ changes: [WireConfigAlteration], validateOnly: Bool, for caller: Caller
@@ -195,7 +220,10 @@ extension KafkaAdmin {
         var settings = WireQueueSettings()
         var others: [WireConfigAlteration] = []
         var onlyDeletes = true
-        for change in changes {
+        let marker = Settings.all.shareExplicitDefaults.name
+        let marked = configView.explicitDefaults(ofGroup: group)
+        var explicit = marked
+        for change in changes where change.name != marker {
             guard let config = ShareGroupConfig(rawValue: change.name) else {
                 others.append(change)
                 continue
@@ -204,6 +232,12 @@ extension KafkaAdmin {
             _ = try services.broker()
             try config.set(change.scalarValue(), in: &settings)
             if change.operation == .set { onlyDeletes = false }
+            explicit.remove(config)
+            if change.operation == .set, config.isDefault(in: settings) { explicit.insert(config) }
+        }
+        if explicit != marked {
+            let names = explicit.map(\.rawValue).sorted().joined(separator: ",")
+            others.append(WireConfigAlteration(name: marker, names.isEmpty ? .delete : .set, names))
         }
         try await store(others, of: .group(group), validateOnly: validateOnly, for: caller)
         guard !validateOnly, settings != WireQueueSettings() else { return }

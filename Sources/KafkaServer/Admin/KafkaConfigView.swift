@@ -43,9 +43,20 @@ struct KafkaConfigView {
         return definition.hasNoEffect && definition.validationError(for: value) == nil
     }
 
-    func topic(_ name: String) -> [KafkaConfig] {
+    /// - Parameter proposed: the configs and replication factor, if the topic does not exist yet.
+    func topic(_ name: String, proposed: (configs: [String: String], replicas: Int)? = nil)
+        -> [KafkaConfig]
+    {
         ConfigDefinition.all.filter { $0.scope == .topics }.map { definition in
             var config = entry(definition, of: .topic(name), source: .topic)
+            if let value = proposed?.configs[config.name] {
+                config.values.insert(
+                    KafkaConfig.Value(config.name, value.trimmingWhitespace, .topic), at: 0)
+            } else if let proposed, config.name == Settings.all.minInSyncReplicas.name {
+                config.values[config.values.count - 1].value = String(
+                    node.minInSyncReplicas
+                        ?? MetadataImage.minInSyncReplicas(forReplicas: proposed.replicas))
+            }
             config.isReadOnly =
                 Self.ownTopicConfigs.contains(config.name)
                 || (Self.versionedTopicConfigs.contains(config.name) && config.values.count == 1)
@@ -55,9 +66,17 @@ struct KafkaConfigView {
 
     /// Returns the configs of a group that are stored in the metadata.
     func group(_ name: String) -> [KafkaConfig] {
-        ConfigDefinition.all.filter { $0.scope == .groups }.map {
+        ConfigDefinition.all.filter {
+            $0.scope == .groups && $0.name != Settings.all.shareExplicitDefaults.name
+        }.map {
             entry($0, of: .group(name), source: .group)
         }
+    }
+
+    /// Returns the share group configs that were set to their default values, which the coordinator does not record.
+    func explicitDefaults(ofGroup name: String) -> Set<ShareGroupConfig> {
+        let names = image.value(of: Settings.all.shareExplicitDefaults, for: .group(name)) ?? ""
+        return Set(ValueFormat.elements(of: names).compactMap { ShareGroupConfig(rawValue: $0) })
     }
 
     /// The cluster-wide defaults that are set.
@@ -90,6 +109,12 @@ struct KafkaConfigView {
                 name: name, values: [KafkaConfig.Value(name, value, .builtIn)], isReadOnly: true,
                 format: Int32(value) == nil ? .text("") : .integer(0...Int64(Int32.max)),
                 documentation: "Reported for Kafka's tools. It is not a setting of Millrace.")
+        }
+        for (name, value) in KeyStoreConfigs(node).values {
+            configs[name] = KafkaConfig(
+                name: name, values: [KafkaConfig.Value(name, value, .configuration)],
+                format: .text(""),
+                documentation: "Setting a location to its current value reloads the PEM files.")
         }
         for (key, text, origin) in node.settings {
             let value =
@@ -164,8 +189,8 @@ struct KafkaConfigView {
             "group.consumer.max.session.timeout.ms": String(
                 settings.groupMaxSessionTimeout.milliseconds),
             "group.coordinator.rebalance.protocols": "classic,consumer,share",
-            // Tools enable their features by these.
-            "inter.broker.protocol.version": "3.9-IV0",
+            // Tools enable their features by these. The version is that of `KafkaApiVersions.fixedFeatures`.
+            "inter.broker.protocol.version": "4.0-IV3",
             "remote.log.storage.system.enable": "false",
             "authorizer.class.name": node.authorization == .off
                 ? "" : "org.apache.kafka.metadata.authorizer.StandardAuthorizer",

@@ -27,11 +27,18 @@ enum ShareGroupConfig: String, CaseIterable {
         try ShareGroupService.validate(settings)
     }
 
-    /// - Parameter settings: `nil` if the group is not a share group.
-    func entry(for settings: WireQueueSettings?) -> KafkaConfig {
+    func isDefault(in settings: WireQueueSettings) -> Bool {
+        value(in: settings) == value(in: ShareGroupService.defaultSettings)
+    }
+
+    /// - Parameters:
+    ///   - settings: `nil` if the group is not a share group.
+    ///   - isSet: whether to describe even the default value as the group's own.
+    func entry(for settings: WireQueueSettings?, isSet: Bool) -> KafkaConfig {
         let fallback = value(in: ShareGroupService.defaultSettings)
         var values = [KafkaConfig.Value(rawValue, fallback, .builtIn)]
-        if let own = settings.map(value), own != fallback {
+        let own = settings.map(value) ?? fallback
+        if isSet || own != fallback {
             values.insert(KafkaConfig.Value(rawValue, own, .group), at: 0)
         }
         return KafkaConfig(

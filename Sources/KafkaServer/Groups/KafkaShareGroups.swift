@@ -1,5 +1,6 @@
 import Access
 import BrokerServices
+import Configuration
 import Coordination
 import DataProtos
 import Essentials
@@ -188,6 +189,11 @@ struct KafkaShareGroups: Sendable {
         let wireTypes: [Int8: WireAcknowledgeType] = [
             1: .accept, 2: .release, 3: .reject, 4: .renew,
         ]
+        let allowsRenewal =
+            image.value(of: Settings.all.shareAllowsRenewal, for: .group(group)) ?? true
+        // As in Kafka, the other acknowledgements of such a partition fail too.
+        let renewing = Set(
+            allowsRenewal ? [] : all.filter { $0.types.contains(4) }.map(\.partition))
         for entry in all {
             let topic: String
             switch service.topic(entry.partition.topic, in: image, for: call.caller) {
@@ -203,6 +209,12 @@ struct KafkaShareGroups: Sendable {
             else {
                 failures[entry.partition] = Failure(
                     .invalidRequest, "invalid offset range, types or number of acknowledgements")
+                continue
+            }
+            guard !renewing.contains(entry.partition) else {
+                failures[entry.partition] = Failure(
+                    .invalidRecordState,
+                    "to renew locks, set the group's share.renew.acknowledge.enable")
                 continue
             }
             // Type 0 marks a gap, where no record was acquired.

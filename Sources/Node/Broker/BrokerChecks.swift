@@ -68,6 +68,7 @@ final class BrokerChecks: @unchecked Sendable {
         report.internalReplicationFactor = configuration.internalReplicationFactor(
             in: metadata.current)
         report.internalSegmentBytes = configuration.offsetsTopicSegmentBytes
+        report.maxBatchBytes = configuration.batchLimit.bytes
         return report
     }
 

@@ -6,7 +6,7 @@ import NodeCore
 import Storage
 import Synchronization
 
-/// Applies the dynamic `max.connections*` configs to a broker's listeners.
+/// Applies the dynamic `max.connection*` configs to a broker's listeners.
 final class DynamicConnectionLimits: Sendable {
     private let listeners: [String: Listener]
     private let configuration: NodeConfiguration
@@ -32,6 +32,7 @@ final class DynamicConnectionLimits: Sendable {
             limits.maxConnections = settings.maxConnections
             limits.maxConnectionsPerHost = settings.maxConnectionsPerHost
             limits.maxConnectionsByHost = settings.maxConnectionsByHost
+            limits.maxConnectionRate = settings.maxConnectionRate
             return limits == old ? nil : limits
         }
         guard let changed else { return }
@@ -39,9 +40,11 @@ final class DynamicConnectionLimits: Sendable {
             // A listener's own limit takes precedence over the dynamic one.
             var general = configuration
             general.maxConnections = changed.maxConnections
+            general.maxConnectionRate = changed.maxConnectionRate
             for (name, listener) in listeners {
                 var limits = changed
                 limits.maxConnections = general.forListener(name).maxConnections
+                limits.maxConnectionRate = general.forListener(name).maxConnectionRate
                 do {
                     try listener.limitConnections(to: limits)
                 } catch {

@@ -2,6 +2,7 @@ package import AdminProtos
 package import Controller
 package import Essentials
 package import Metadata
+package import Network
 package import SwiftProtobuf
 
 /// Authorizes administrative requests on the node that received them, and forwards them to the active controller.
@@ -9,6 +10,8 @@ package struct ClusterService: Sendable {
     /// Returns this node's current metadata.
     package let metadata: @Sendable () -> MetadataImage
     package let usage: ClientQuotaManager
+    /// The context of each of this node's TLS listeners, by name.
+    package let serverTLS: [String: TLSContext]
     private let forwarder: ActiveControllerForwarder
     private let authorizer: Authorizer
 
@@ -20,6 +23,7 @@ package struct ClusterService: Sendable {
         self.forwarder = forwarder
         authorizer = security.authorizer
         usage = security.usage
+        serverTLS = security.serverTLS
     }
 
     package func visibility(for caller: Caller) -> Visibility {

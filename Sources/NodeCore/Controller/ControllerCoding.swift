@@ -101,6 +101,7 @@ extension BrokerReport {
             internalReplicationFactor = Int(wire.internalReplicationFactor)
         }
         if wire.internalSegmentBytes > 0 { internalSegmentBytes = Int(wire.internalSegmentBytes) }
+        if wire.maxBatchBytes > 0 { maxBatchBytes = Int(wire.maxBatchBytes) }
     }
 }
 
@@ -118,6 +119,7 @@ extension WireBrokerReport {
         hasStalledLoop_p = report.hasStalledLoop
         internalReplicationFactor = Int32(clamping: report.internalReplicationFactor ?? 0)
         internalSegmentBytes = Int32(clamping: report.internalSegmentBytes ?? 0)
+        maxBatchBytes = Int32(clamping: report.maxBatchBytes ?? 0)
     }
 }
 

@@ -24,6 +24,7 @@ extension PortLimits {
         maxConnections = configuration.maxConnections
         maxConnectionsPerHost = configuration.maxConnectionsPerHost
         maxConnectionsByHost = configuration.maxConnectionsByHost
+        maxConnectionRate = configuration.maxConnectionRate
         maxIdleTime = configuration.connectionsMaxIdle
     }
 }

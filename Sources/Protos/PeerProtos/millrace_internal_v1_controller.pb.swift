@@ -157,6 +157,9 @@ package nonisolated struct WireBrokerReport: Sendable {
 
   package var internalSegmentBytes: Int32 = 0
 
+  /// The size of the largest batch that the broker can receive; 0 from releases that do not report it.
+  package var maxBatchBytes: Int32 = 0
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package nonisolated struct Probe: Sendable {
@@ -775,7 +778,7 @@ nonisolated extension WireHeartbeatRequest: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension WireBrokerReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".BrokerReport"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}probes\0\u{3}was_ready\0\u{3}has_stalled_loop\0\u{3}internal_replication_factor\0\u{3}internal_segment_bytes\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}probes\0\u{3}was_ready\0\u{3}has_stalled_loop\0\u{3}internal_replication_factor\0\u{3}internal_segment_bytes\0\u{3}max_batch_bytes\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -788,6 +791,7 @@ nonisolated extension WireBrokerReport: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 3: try { try decoder.decodeSingularBoolField(value: &self.hasStalledLoop_p) }()
       case 4: try { try decoder.decodeSingularInt32Field(value: &self.internalReplicationFactor) }()
       case 5: try { try decoder.decodeSingularInt32Field(value: &self.internalSegmentBytes) }()
+      case 6: try { try decoder.decodeSingularInt32Field(value: &self.maxBatchBytes) }()
       default: break
       }
     }
@@ -809,6 +813,9 @@ nonisolated extension WireBrokerReport: SwiftProtobuf.Message, SwiftProtobuf._Me
     if self.internalSegmentBytes != 0 {
       try visitor.visitSingularInt32Field(value: self.internalSegmentBytes, fieldNumber: 5)
     }
+    if self.maxBatchBytes != 0 {
+      try visitor.visitSingularInt32Field(value: self.maxBatchBytes, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -818,6 +825,7 @@ nonisolated extension WireBrokerReport: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.hasStalledLoop_p != rhs.hasStalledLoop_p {return false}
     if lhs.internalReplicationFactor != rhs.internalReplicationFactor {return false}
     if lhs.internalSegmentBytes != rhs.internalSegmentBytes {return false}
+    if lhs.maxBatchBytes != rhs.maxBatchBytes {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -37,7 +37,9 @@ package struct ReplicaSettings: Equatable, Sendable {
         let compression = topic.compressionType
         self.topic = topic
         var log = LogConfig()
-        log.segmentBytes = topic.internalSegmentBytes ?? topic.segmentBytes
+        let prefersOwnSize =
+            topic.overrides(\.segmentBytes) && !topic.overrides(\.internalSegmentBytes)
+        log.segmentBytes = (prefersOwnSize ? nil : topic.internalSegmentBytes) ?? topic.segmentBytes
         log.segmentAge = topic.segmentAge
         log.maxIndexBytes = topic.segmentIndexBytes
         log.indexIntervalBytes = topic.indexIntervalBytes

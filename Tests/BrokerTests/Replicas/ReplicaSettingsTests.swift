@@ -122,6 +122,21 @@ struct ReplicaSettingsTests {
         #expect(config.maxIndexBytes == 1_024)
     }
 
+    @Test func aTopicsSegmentSizePrecedesTheClustersInternalOne() {
+        var image = MetadataImage()
+        image.configs[.clusterDefault] = ["internal.segment.bytes": "100"]
+        image.configs[.topic("own")] = ["segment.bytes": "200"]
+        image.configs[.topic("both")] = ["segment.bytes": "200", "internal.segment.bytes": "300"]
+        for (topic, bytes) in ["plain": 100, "own": 200, "both": 300] {
+            var config = LogConfig()
+            ReplicaSettings(
+                image: image, topic: topic,
+                state: PartitionState(replicas: [1], isr: [1], leader: 1), node: .defaults
+            ).apply(to: &config)
+            #expect(config.segmentBytes == bytes)
+        }
+    }
+
     @Test func aDynamicDedupeBufferIsLimitedByTheMachinesMemory() {
         var image = MetadataImage()
         image.configs[.clusterDefault] = ["log.cleaner.dedupe.buffer.size": String(Int.max)]

@@ -77,7 +77,8 @@ def topics():
         producer.produce("all", b"x" * 8000, on_delivery=lambda error, _: errors.append(error))
         producer.flush(60)
     expect(errors, [None] * 3, "writing batches that are larger than a segment")
-    for configs in {"remote.storage.enable": "true"}, {"max.message.bytes": str(2**31 - 1)}, {"no.such": "1"}:
+    for configs in ({"remote.storage.enable": "true"}, {"max.message.bytes": str(2**31 - 1)}, {"no.such": "1"},
+                    {"compression.gzip.level": "0"}):
         create("refused", configs, "INVALID_CONFIG")
         alter("TOPIC", "all", configs, "INVALID_CONFIG")
 
@@ -100,7 +101,8 @@ def brokers():
     for key in "default.replication.factor", "min.insync.replicas", "transaction.state.log.min.isr":
         expect(known[key].value, "1", key)
     live = {"log.retention.ms": "7000000", "log.cleaner.delete.retention.ms": "5", "log.cleaner.threads": "2",
-            "log.flush.interval.ms": "9", "max.connections.per.ip": "900", "num.io.threads": "16"}
+            "log.flush.interval.ms": "9", "max.connections.per.ip": "900", "num.io.threads": "16",
+            "num.network.threads": "4", "num.recovery.threads.per.data.dir": "3", "max.connection.creation.rate": "1000"}
     alter("BROKER", BROKER, live)
     known = describe("BROKER", BROKER)
     expect({key: known[key].value for key in live if not known[key].is_read_only}, live, "the live configs")
@@ -115,6 +117,12 @@ def groups():
     expect(overrides("GROUP", "g"), {}, "the configs after a rejected change")
     alter("GROUP", "g", configs)
     expect(overrides("GROUP", "g"), configs, "the group's configs")
+    configs |= {"share.auto.offset.reset": "latest", "share.isolation.level": "read_committed",
+                "share.delivery.count.limit": "5", "share.partition.max.record.locks": "200",
+                "share.renew.acknowledge.enable": "false", "streams.num.standby.replicas": "1"}
+    alter("GROUP", "g", configs)
+    expect(overrides("GROUP", "g"), configs, "the configs, some of them set to their defaults")
+    alter("GROUP", "g", {"errors.deadletterqueue.topic.name": "all"}, "INVALID_CONFIG")
     alter("GROUP", "g", dict.fromkeys(configs))
     expect(overrides("GROUP", "g"), {}, "the configs that are left")
 

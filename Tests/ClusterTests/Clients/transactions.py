@@ -214,6 +214,19 @@ def librdkafka_works_on_a_queue():
     assert sorted(seen) == [("0", 1), ("0", 2), *((str(number), 1) for number in range(1, 6))], seen
 
 
+def a_group_config_forbids_renewals():
+    name = "share.renew.acknowledge.enable"
+    setting = rd_admin.ConfigEntry(name, "false", incremental_operation=rd_admin.AlterConfigOpType.SET)
+    group = rd_admin.ConfigResource(rd_admin.ResourceType.GROUP, "strict", incremental_configs=[setting])
+    ADMIN.incremental_alter_configs([group])[group].result()
+    uuid = ADMIN.describe_topics(rd.TopicCollection(["jobs"]))["jobs"].result().topic_id
+    halves = uuid.get_most_significant_bits(), uuid.get_least_significant_bits()
+    topic = b"".join(half.to_bytes(8, "big", signed=True) for half in halves)
+    end = time.monotonic() + 60
+    while name.encode() not in (response := ask_coordinator("ShareAcknowledge", 2, "strict", topicID=topic, types=4))[2]:
+        assert time.monotonic() < end, response
+
+
 librdkafka_transforms_exactly_once()
 librdkafka_fences_a_zombie()
 kafka_python_and_aiokafka_commit_and_abort()
@@ -222,4 +235,5 @@ an_abort_in_one_partition_aborts_the_whole_transaction()
 if hasattr(rd, "ShareConsumer"):
     librdkafka_works_on_a_queue()
     a_share_group_is_reset_and_deleted()
+    a_group_config_forbids_renewals()
 print("all is well")

@@ -1,19 +1,21 @@
-"""Scenarios for the Kafka APIs that manage the quorum and quotas, which the Python admin clients do not offer."""
+"""Scenarios for the Kafka APIs that manage the quorum, quotas and brokers, with requests to specific nodes."""
 
 import base64
 import io
 import json
 import re
+import ssl
 import struct
 from pathlib import Path
 
 from kafka.protocol.schemas import StructField, load_json
 
 import contract
-from secured import CONTROLLER, HOST, SecuredCluster, basic, eventually
+from secured import CONTROLLER, HOST, SecuredCluster, basic, certify, eventually
 
 DENIED, INVALID_REQUEST, THROTTLED, INVALID_UPDATE, OTHER_CLUSTER = 31, 42, 89, 95, 104
 OTHER_ENDPOINT, DUPLICATE_VOTER, VOTER_NOT_FOUND = 114, 126, 127
+INVALID_CONFIG = 40
 
 
 def request(connection, name, version, **values):
@@ -38,6 +40,14 @@ def authenticate(cluster, user, node):
     assert not errors(connection, "SaslHandshake", 1, mechanism="PLAIN")
     assert not errors(connection, "SaslAuthenticate", 1, authBytes=f"\0{user}\0{user}-password")
     return connection
+
+
+def is_rejected(cluster):
+    try:
+        with cluster.connect("PLAINTEXT") as connection:
+            return contract.KAFKA["ApiVersions"].ask(connection, 0) is None
+    except ConnectionError:
+        return True
 
 
 def controllers_serve_kafka_admin_clients(binary):
@@ -116,13 +126,6 @@ def kafka_admin_clients_manage_quotas(binary):
             ({part["entity_type"]: part["entity_name"] for part in entry["entity"]},
              {value["key"]: value["value"] for value in entry["values"]}) for entry in response["entries"]]
 
-    def is_rejected():
-        try:
-            with cluster.connect("PLAINTEXT") as connection:
-                return contract.KAFKA["ApiVersions"].ask(connection, 0) is None
-        except ConnectionError:
-            return True
-
     with SecuredCluster(binary, brokers=[1]) as cluster:
         cluster.add_user("operator", "--allow alter-configs --cluster", "--allow create,delete --topic *")
         operator = authenticate(cluster, "operator", 1)
@@ -164,6 +167,45 @@ def kafka_admin_clients_manage_quotas(binary):
         eventually("request time is throttled", lambda: "request_percentage" in cluster.open(
             "Broker/Metadata", {}, basic("operator"), headers={"client-id": "slow"}).headers.get("millrace-throttled", ""))
         assert alter({"ip": HOST}, connection_creation_rate=1) == 0
-        eventually("a connection is rejected", is_rejected)
+        eventually("a connection is rejected", lambda: is_rejected(cluster))
         assert alter({"ip": HOST}, connection_creation_rate=None) == 0
-        eventually("connections are accepted", lambda: not any(is_rejected() for _ in range(5)))
+        eventually("connections are accepted", lambda: not any(is_rejected(cluster) for _ in range(5)))
+
+
+def kafka_admin_clients_reconfigure_brokers(binary):
+    def alter(broker, name, value, validate_only=False):
+        config = {"name": name, "config_operation": int(value is None), "value": value}
+        resources = [{"resource_type": 4, "resource_name": broker, "configs": [config]}]
+        response = request(admin, "IncrementalAlterConfigs", 1, resources=resources, validate_only=validate_only)
+        return response["responses"][0]["error_code"]
+
+    def create(configs, validate_only):
+        topic = {"name": "t", "num_partitions": 1, "replication_factor": 1, "assignments": [],
+                 "configs": [{"name": name, "value": value} for name, value in configs.items()]}
+        return request(admin, "CreateTopics", 5, topics=[topic], timeout_ms=0, validate_only=validate_only)["topics"][0]
+
+    cluster = SecuredCluster(binary, brokers=[1, 2])
+    with open("2.properties", "a") as file:
+        file.write("socket.request.max.bytes=2000000\n")
+    with cluster:
+        admin = cluster.connect("SSL", 1, "admin")
+        eventually("the other broker's limit holds", lambda: alter("", "message.max.bytes", "3000000", True) == INVALID_CONFIG)
+        assert "broker 2" in create({"max.message.bytes": "3000000"}, False)["error_message"]
+        validated, created = (create({"max.message.bytes": "1900000"}, only)["configs"] for only in (True, False))
+        assert validated and validated == created, (validated, created)
+
+        store = "listener.name.ssl.ssl.keystore.location"
+        certify("next", "/CN=node")
+        assert alter("1", store, "next.pem") == alter("1", "listeners", "SSL://:1") == INVALID_CONFIG
+        assert alter("2", store, "node.pem") == INVALID_REQUEST
+        Path("next.pem").replace("node.pem")
+        assert alter("1", store, "node.pem") == INVALID_CONFIG
+        Path("next.key").replace("node.key")
+        assert alter("1", store, "node.pem") == 0
+        assert cluster.connect("SSL").getpeercert(True) == ssl.PEM_cert_to_DER_cert(Path("node.pem").read_text())
+        assert alter("1", "listener.name.sasl_ssl.ssl.truststore.location", "ca.pem") == alter("1", store, None) == 0
+
+        assert alter("", "max.connection.creation.rate", "1") == 0
+        eventually("a connection is rejected", lambda: is_rejected(cluster))
+        assert alter("", "max.connection.creation.rate", None) == 0
+        eventually("connections are accepted", lambda: not any(is_rejected(cluster) for _ in range(5)))

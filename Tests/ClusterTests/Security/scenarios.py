@@ -21,7 +21,8 @@ from confluent_kafka import admin
 import contract
 import keystores
 from compatibility import old_versions_and_rejections_match_kafka
-from kafka_admin import controllers_serve_kafka_admin_clients, kafka_admin_clients_manage_quotas
+from kafka_admin import (
+    controllers_serve_kafka_admin_clients, kafka_admin_clients_manage_quotas, kafka_admin_clients_reconfigure_brokers)
 from secured import BROKERS, CONTROLLER, SecuredCluster, basic, certify, eventually
 
 RECORD = {"topic": "t", "records": [{"value": {"text": "x"}}]}
