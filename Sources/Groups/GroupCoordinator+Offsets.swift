@@ -239,7 +239,7 @@ extension GroupCoordinator {
         charge(group)
     }
 
-    func exists(_ group: String) -> Bool {
+    package func exists(_ group: String) -> Bool {
         offsets[group] != nil || consumers[group] != nil || classics[group] != nil
             || pending[group] != nil
     }

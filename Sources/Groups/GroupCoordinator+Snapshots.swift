@@ -8,6 +8,8 @@ import Essentials
 extension GroupCoordinator {
     /// A group with a larger footprint has one snapshot for many changes.
     private static let maxImmediateBytes = 128 << 10
+    /// A snapshot omits the members that exceed this size, so that it stays near the default limit of a batch.
+    private static let maxMemberBytes = 900 << 10
 
     /// Writes or schedules the snapshots of the groups that this step has changed.
     mutating func updateSnapshots() {
@@ -53,22 +55,28 @@ extension GroupCoordinator {
         value.write(nullable: members.isEmpty ? nil : group.assignor)
         value.write(nullable: members.isEmpty ? nil : classic?.leader)
         if version >= 2 { value.write(context.wallClock) }
-        value.writeCount(group.members.count)
+        var (listed, count) = ([UInt8](), 0)
         for member in group.members {
-            value.write(member.id)
-            if version >= 3 { value.write(nullable: member.instance) }
-            value.write(member.client.clientID)
-            value.write(nullable: member.client.kafkaHost)
+            var entry = KafkaFieldWriter()
+            entry.write(member.id)
+            if version >= 3 { entry.write(nullable: member.instance) }
+            entry.write(member.client.clientID)
+            entry.write(nullable: member.client.kafkaHost)
             for timeout in [
                 members[member.id]?.rebalanceTimeout, members[member.id]?.sessionTimeout,
             ] {
-                value.write(Int32(clamping: timeout?.milliseconds ?? -1))
+                entry.write(Int32(clamping: timeout?.milliseconds ?? -1))
             }
             for bytes in [member.classicMetadata, member.classicAssignment] {
-                value.writeCount(bytes.count)
-                value.bytes += bytes
+                entry.writeCount(bytes.count)
+                entry.bytes += bytes
             }
+            guard listed.count + entry.bytes.count <= Self.maxMemberBytes else { continue }
+            listed += entry.bytes
+            count += 1
         }
+        value.writeCount(count)
+        value.bytes += listed
         context.output.records.append(.snapshot(group: name, value.bytes))
     }
 }

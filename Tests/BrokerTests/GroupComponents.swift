@@ -78,7 +78,7 @@ final class GroupComponents: Sendable {
             KafkaListOffsets(partitions: partitions),
             KafkaFindCoordinator(groups: groups, transactions: transactions),
             KafkaGroups(groups: groups, transactions: transactions, shareGroups: shareGroups),
-            KafkaApiVersions(),
+            shareGroups, shareGroups.consumers, KafkaApiVersions(),
         ])
     }
 

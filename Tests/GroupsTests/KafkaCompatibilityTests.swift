@@ -112,6 +112,15 @@ import Testing
         #expect(try groups.snapshots() == [["one"], [], nil])
     }
 
+    @Test func aSnapshotOmitsTheMembersBeyondItsSizeLimit() throws {
+        var groups = TestGroups(partitions: 1, settings: Self.upgraded)
+        let topics = (1_000..<1_400).map { String(repeating: "t", count: 240) + String($0) }
+        for number in 0..<12 { groups.join("m\(number)") { $0.topics = .init(topics) } }
+        groups.wait(.seconds(10))
+        let listed = try groups.snapshots().compactMap { $0?.count }
+        #expect(listed.last == 9)
+    }
+
     @Test func theDeferredSnapshotOfALargeGroupIsWrittenOnceByTheNextCoordinator() throws {
         var groups = TestGroups(partitions: 600, settings: Self.upgraded)
         groups.join("one") { $0.instance = "static" }

@@ -1,5 +1,6 @@
 import Access
 import BrokerServices
+import DataProtos
 import Essentials
 import Groups
 import HashTreeCollections
@@ -101,7 +102,7 @@ extension KafkaGroups {
     func deleteGroups(
         _ request: Kafka.DeleteGroups.Request, for call: KafkaCall<Kafka.DeleteGroups>
     ) {
-        let names = request.groupIDs
+        let names = request.groupIDs.withoutRepetition { $0 }
         let parts: ServiceCall<[Result<GroupResponse, Failure>]> = call.forService { result in
             call.respond(
                 Kafka.DeleteGroups.Response(
@@ -111,11 +112,21 @@ extension KafkaGroups {
         }
         groups.serveAllLocally(.administer, names, parts) { index, partition, part in
             let name = names[index]
-            let deletion: ServiceCall<GroupResponse> = part.part { result in
-                guard result.groupError == .groupIDNotFound else { return part.complete(result) }
-                shareGroups.delete(name, part.converting { (_: Void) in .done })
+            let found: ServiceCall<Bool> = part.step { (isConsumerGroup: Bool) in
+                guard isConsumerGroup else {
+                    return shareGroups.delete(name, part.converting { (_: Void) in .done })
+                }
+                shareGroups.fetchState(of: name, for: part) { state throws(Failure) in
+                    // The request does not say which one it means, and its retry would delete the other.
+                    guard state == nil else {
+                        throw Failure(
+                            .policyViolation,
+                            "'\(name)' is both a consumer group and a share group; use `millrace group delete`")
+                    }
+                    partition.perform(part) { .deleteGroup(name, $0) }
+                }
             }
-            partition.perform(deletion) { .deleteGroup(name, $0) }
+            partition.read(found) { $0.exists(name) }
         }
     }
 }

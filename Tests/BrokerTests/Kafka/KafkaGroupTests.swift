@@ -362,6 +362,23 @@ import Testing
         }
     }
 
+    @Test func shareGroupsBeyondTheResponseBudgetGetARetriableError() async throws {
+        try await withCoordinator { _, _, client, _ in
+            // Each member counts as 5 MB of a response.
+            let topics = (0..<10_000).map { String($0) }
+            for (index, group) in Array("gggggggi").enumerated() {
+                let joined = try await client.roundTrip(
+                    Kafka.ShareGroupHeartbeat.self,
+                    .init(groupID: String(group), memberID: "m\(index)", subscribedTopicNames: topics))
+                #expect(joined.error == nil)
+            }
+            let both = try await client.roundTrip(Kafka.ShareGroupDescribe.self, .init(groupIDs: ["g", "i"]))
+            #expect(both.groups.map(\.error) == [nil, .coordinatorLoadInProgress])
+            let retry = try await client.roundTrip(Kafka.ShareGroupDescribe.self, .init(groupIDs: ["i"]))
+            #expect(retry.groups.map(\.members.count) == [1])
+        }
+    }
+
     @Test func groupsAreListedDescribedAndDeleted() async throws {
         try await withCoordinator { _, id, client, _ in
             #expect(try await commit(1, in: "i", topic: ("t", id), &client) == nil)
@@ -387,7 +404,7 @@ import Testing
                 Kafka.ConsumerGroupDescribe.self, .init(groupIDs: ["g"]))
             #expect(newer.groups.map(\.error) == [.groupIDNotFound])
 
-            let delete = Kafka.DeleteGroups.Request(groupIDs: ["g", "i", "k"])
+            let delete = Kafka.DeleteGroups.Request(groupIDs: ["g", "i", "k", "i"])
             #expect(
                 try await client.roundTrip(Kafka.DeleteGroups.self, delete).results.map(\.error)
                     == [.nonEmptyGroup, nil, .groupIDNotFound])

@@ -3,6 +3,7 @@
     reflection.py BROKER-ADDRESS CONTROLLER-ADDRESS
 """
 
+import queue
 import subprocess
 import sys
 from pathlib import Path
@@ -69,3 +70,16 @@ assert known.all_extension_numbers_response.base_type_name == "millrace.v1.Produ
 for request, code in (b"", "INVALID_ARGUMENT"), (b"\x22\xff", "INVALID_ARGUMENT"), (b"x" * 2000, "RESOURCE_EXHAUSTED"):
     call = method()(iter([request]), timeout=60)
     assert call.code().name == code, call.code()
+
+# This comes last, because it uses up the node's rate limit. Small rounds keep its send queue short.
+requests = queue.SimpleQueue()
+call = method()(iter(requests.get, None), timeout=60)
+try:
+    while True:
+        for _ in range(100):
+            requests.put(Request(file_by_filename="x").SerializeToString())
+        for _ in range(100):
+            next(call)
+except grpc.RpcError as error:
+    assert "too many reflection requests" in error.details(), error
+requests.put(None)

@@ -146,6 +146,12 @@ def a_share_group_is_reset_and_deleted():
     admin.close()
     assert not ask_coordinator("DeleteShareGroupOffsets", 0, "idle")[0]
     assert position() == (-1, -1)
+    # A name that is also a consumer group's is ambiguous, however often the request is retried.
+    assert not ask_coordinator("AlterShareGroupOffsets", 0, "both", startOffset=1)[0]
+    offsets = rd.ConsumerGroupTopicPartitions("both", [rd.TopicPartition("jobs", 0, 1)])
+    ADMIN.alter_consumer_group_offsets([offsets])["both"].result()
+    for _ in range(2):
+        assert ask_coordinator("DeleteGroups", 2, "both")[0] == {rd.KafkaError.POLICY_VIOLATION}
     assert not ask_coordinator("DeleteGroups", 2, "idle")[0]
     assert ask_coordinator("ShareGroupDescribe", 1, "idle")[0] == {rd.KafkaError.GROUP_ID_NOT_FOUND}
 
