@@ -51,18 +51,15 @@ struct ConfigurationLoader {
 
     private mutating func read(_ environment: [String: String]) -> [ConfigurationEntry] {
         environment.sorted(by: <).compactMap { variable, value -> ConfigurationEntry? in
-            guard let name = variable.removingBytes(ofPrefix: "MILLRACE_"),
-                !Self.isUnrelated(variable)
-            else { return nil }
-            let origin = ConfigurationOrigin.environment(variable: variable)
-            let known = NodeConfiguration.keysByVariable[variable]?.name
-            let key = known ?? KafkaEnvironment.key(of: name)
-            if known != nil || ListenerKey(key) != nil || KafkaTranslator.knows(key) {
-                return ConfigurationEntry(key: key, value: value, origin: origin)
+            guard let entry = ConfigurationEntry(variable: variable, value: value) else { return nil }
+            if NodeConfiguration.keysByVariable[variable] != nil || ListenerKey(entry.key) != nil
+                || KafkaTranslator.knows(entry.key)
+            {
+                return entry
             }
             let variables = NodeConfiguration.keys.map(\.environmentVariable)
             problems.append(
-                .unknownKey(variable, at: origin, nearest: nearest(to: variable, among: variables)))
+                .unknownKey(variable, at: entry.origin, nearest: nearest(to: variable, among: variables)))
             return nil
         }
     }
@@ -75,20 +72,6 @@ struct ConfigurationLoader {
             }
             return entry
         }
-    }
-
-    /// Returns whether a `MILLRACE_` variable is something other than a node setting.
-    ///
-    /// Kubernetes sets `…_SERVICE_HOST`, `…_PORT_9092_TCP` and similar variables in every container if a service is
-    /// named "millrace".
-    private static func isUnrelated(_ variable: String) -> Bool {
-        [
-            "MILLRACE_BOOTSTRAP", "MILLRACE_DATA", "MILLRACE_PROFILE", "MILLRACE_PASSWORD",
-            "MILLRACE_PORT", "MILLRACE_ADVERTISE",
-        ].contains(variable)
-            || ["MILLRACE_SERVICE_", "MILLRACE_PORT_", "MILLRACE_TEST_"].contains {
-                variable.hasPrefix($0)
-            }
     }
 
     // MARK: Values

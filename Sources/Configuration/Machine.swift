@@ -44,6 +44,15 @@ package func trimHeap() {
 
 /// Reads a UTF-8 file of at most 1 MiB.
 package func readFile(_ path: String) throws(ConfigurationError) -> String {
+    let bytes = try readBytes(ofFile: path)
+    guard let text = String(validating: bytes, as: UTF8.self) else {
+        throw .unreadableFile(path: path, reason: "it is not UTF-8 text")
+    }
+    return text
+}
+
+/// Reads a file of at most 1 MiB.
+func readBytes(ofFile path: String) throws(ConfigurationError) -> [UInt8] {
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)
     guard descriptor >= 0 else {
         throw .unreadableFile(path: path, reason: String(cString: strerror(errno)))
@@ -63,8 +72,5 @@ package func readFile(_ path: String) throws(ConfigurationError) -> String {
             throw .unreadableFile(path: path, reason: "it is larger than 1 MiB")
         }
     }
-    guard let text = String(validating: bytes, as: UTF8.self) else {
-        throw .unreadableFile(path: path, reason: "it is not UTF-8 text")
-    }
-    return text
+    return bytes
 }

@@ -59,6 +59,10 @@ extension NodeConfiguration {
 
     private func validateAddresses(_ check: inout ConfigurationCheck) {
         validateListeners(&check)
+        check.require(
+            self.maxConnectionsPerHost != 0 || self.maxConnectionsByHost.values.contains { $0 > 0 },
+            "max.connections.per.ip", "is 0, so no host could connect",
+            "list the nodes and clients in max.connections.per.ip.overrides")
         let advertised = self.advertisedListeners.first { $0.name == nodeListenerName }
         if self.role == .controller, advertised?.endpoint.port == 0 {
             check.add(

@@ -44,7 +44,7 @@ extension NodeConfiguration {
         file: String?, environment: [String: String], overrides: [String], role: Role? = nil
     ) throws(ConfigurationError) -> NodeConfiguration {
         var text: String?
-        if let file { text = try readFile(file) }
+        if let file { text = try PropertiesFile.read(file) }
         return try load(
             properties: text, path: file ?? "", environment: environment, overrides: overrides,
             role: role)

@@ -11,6 +11,24 @@ package enum PropertiesFile {
         package var line: Int
     }
 
+    /// Returns the text of a file of at most 1 MiB.
+    package static func read(_ path: String) throws(ConfigurationError) -> String {
+        decode(try readBytes(ofFile: path))
+    }
+
+    /// Decodes each line as UTF-8, or else as ISO 8859-1, which is Java's encoding.
+    ///
+    /// Lines are decoded separately, so that a comment cannot change the meaning of a value.
+    package static func decode(_ bytes: [UInt8]) -> String {
+        let byteOrderMark: [UInt8] = [0xef, 0xbb, 0xbf]
+        let lines = bytes.dropFirst(bytes.starts(with: byteOrderMark) ? byteOrderMark.count : 0)
+            .split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
+        return lines.map { line -> String in
+            String(validating: line, as: UTF8.self)
+                ?? String(decoding: line.map { UInt16($0) }, as: UTF16.self)
+        }.joined(separator: "\n")
+    }
+
     /// - Throws: `ConfigurationError.malformed` for each line without a separator or a key.
     package static func parse(
         _ text: String, path: String
@@ -24,7 +42,7 @@ package enum PropertiesFile {
     /// Returns the line that `parse` reads as this key and value.
     static func line(_ key: String, _ value: String) -> String {
         key + "="
-            + value.replacing("\\", with: "\\\\").split(whereSeparator: \.isNewline).joined(
+            + value.replacing("\\", with: "\\\\").split(whereSeparator: \.isLineEnd).joined(
                 separator: "\\n")
     }
 
@@ -33,7 +51,7 @@ package enum PropertiesFile {
     {
         var entries: [Entry] = []
         var pending: (text: Substring, line: Int)?
-        let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+        let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isLineEnd)
         for (index, line) in lines.enumerated() {
             let content = line.drop(while: \.isBlank)
             if pending == nil, content.isEmpty || content.first == "#" || content.first == "!" {
@@ -67,50 +85,45 @@ package enum PropertiesFile {
                 && rest.first.map { !$0.isBlank && $0 != "=" && $0 != ":" } == true
             if character == "=" || character == ":" || isSpaceBeforeValue {
                 let value = rest.drop(while: \.isBlank)
-                let trimmed = key.trimmingWhitespace
+                let trimmed = unescape(key[...]).trimmingWhitespace
                 guard !trimmed.isEmpty else { return nil }
                 return Entry(key: trimmed, value: unescape(value).trimmingWhitespace, line: line)
             }
-            if character == "\\", let escaped = rest.popFirst() {
-                key.append(escaped)
-            } else {
-                key.append(character)
-            }
+            key.append(character)
+            if character == "\\", let escaped = rest.popFirst() { key.append(escaped) }
         }
         return nil
     }
 
     private static func unescape(_ text: Substring) -> String {
-        var result = ""
+        // An escape is a UTF-16 code unit, so a character may take two.
+        var units: [UInt16] = []
         var rest = text
         while let character = rest.popFirst() {
             guard character == "\\", let escaped = rest.popFirst() else {
-                result.append(character)
+                units += character.utf16
                 continue
             }
             switch escaped {
-            case "t": result.append("\t")
-            case "n": result.append("\n")
-            case "r": result.append("\r")
-            case "f": result.append("\u{c}")
+            case "t": units += "\t".utf16
+            case "n": units += "\n".utf16
+            case "r": units += "\r".utf16
+            case "f": units += "\u{c}".utf16
             case "u":
                 let digits = rest.prefix(4)
-                if digits.utf8.count == 4, let value = UInt32(digits, radix: 16),
-                    let scalar = Unicode.Scalar(value)
-                {
-                    result.unicodeScalars.append(scalar)
-                    rest.removeFirst(4)
-                } else {
-                    result.append("u")
-                }
-            default: result.append(escaped)
+                guard digits.utf8.count == 4, let unit = UInt16(digits, radix: 16) else { fallthrough }
+                units.append(unit)
+                rest.removeFirst(4)
+            default: units += escaped.utf16
             }
         }
-        return result
+        return String(decoding: units, as: UTF16.self)
     }
 }
 
 extension Character {
+    /// Unlike `isNewline`, this excludes U+0085, whose byte is an ellipsis in files from Windows.
+    fileprivate var isLineEnd: Bool { self == "\n" || self == "\r" || self == "\r\n" }
     fileprivate var isBlank: Bool { self == " " || self == "\t" || self == "\u{c}" }
 }
 

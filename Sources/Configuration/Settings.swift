@@ -40,10 +40,10 @@ package final class Settings: CompatibilitySettings, @unchecked Sendable {
             + "and new ones are rejected until the count drops.")
     package let maxConnectionsPerHost = Setting(
         broker: "max.connections.per.ip",
-        .optional(.integer(1...Int64(Int32.max)), none: String(Int32.max)), default: Int?.none,
+        .optional(.integer(0...Int64(Int32.max)), none: String(Int32.max)), default: Int?.none,
         documentation:
             "The maximum number of connections from one IP address, per listener. Connections "
-            + "from other nodes do not count.")
+            + "from other nodes do not count. With 0, only hosts with overrides can connect, so list the nodes too.")
     package let maxConnectionsByHost = Setting(
         broker: "max.connections.per.ip.overrides", .hostCounts, default: [String: Int](),
         documentation:

@@ -161,6 +161,8 @@ extension ControllerState {
                 .invalidConfig,
                 "min.compaction.lag.ms is more than max.compaction.lag.ms; lower the first or raise the second"
             )
+        case (_, all.maxConnectionsPerHost.name), (_, all.maxConnectionsByHost.name):
+            try checkConnectionLimits(in: next)
         case (.group(let group), _) where change.value != nil:
             try checkConfigs(ofGroup: group, in: next)
         default: break
@@ -191,12 +193,28 @@ extension ControllerState {
             subject = "for one broker"
         case _ where change.name == Settings.all.cleanupPolicy.name && change.value == "":
             subject = "to an empty list"
+        case _ where change.name == Settings.all.maxConnectionsPerHost.name && change.value == "0":
+            subject = "to 0"
         default: return
         }
         throw Failure(
             .invalidConfig,
             "setting \(change.name) \(subject) needs metadata level \(MetadataFeatures.kafkaConfigs); "
                 + "see `millrace cluster features`")
+    }
+
+    /// Rejects dynamic limits with which no host could connect to a broker; the brokers' files are unknown here.
+    private func checkConnectionLimits(in next: MetadataImage) throws(Failure) {
+        for resource in next.configs.keys {
+            let settings = next.settings(of: resource)
+            guard settings.maxConnectionsPerHost == 0,
+                !settings.maxConnectionsByHost.values.contains(where: { $0 > 0 })
+            else { continue }
+            throw Failure(
+                .invalidConfig,
+                "with max.connections.per.ip=0 no host could connect; list the nodes and clients in "
+                    + "the dynamic config max.connections.per.ip.overrides")
+        }
     }
 
     private func checkConfigs(ofGroup group: String, in next: MetadataImage) throws(Failure) {

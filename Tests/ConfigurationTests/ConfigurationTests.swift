@@ -192,6 +192,14 @@ private func errorMessage(
         #expect(entries.map(\.line) == [3, 5, 6, 8, 9])
     }
 
+    @Test func readsLatin1BesideUTF8AndEscapesInKeys() throws {
+        var bytes = Array("\u{feff}\\u0061=é\\ud83d\\ude00\r\nb=".utf8)
+        bytes += [0xe9, 0x85, 0x78]
+        let entries = try PropertiesFile.parse(PropertiesFile.decode(bytes), path: "p")
+        #expect(entries.map(\.key) == ["a", "b"])
+        #expect(entries.map(\.value) == ["é\u{1f600}", "é\u{85}x"])
+    }
+
     @Test func windowsLineEndsAndALastLineWithoutOneAreFine() throws {
         let entries = try PropertiesFile.parse("a=1\r\nb=2\\", path: "p")
         #expect(entries.map(\.value) == ["1", "2"])

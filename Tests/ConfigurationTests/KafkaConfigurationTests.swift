@@ -56,7 +56,7 @@ import Testing
         "listener.name.typo.ssl.client.auth=required", "sasl.enabled.mechanisms=GSSAPI",
         "quota.producer.default=5", "transaction.state.log.min.isr=3",
         "plugin.password=hunter2",
-        "broker.rack=${env:RACK}",
+        "broker.rack=${env:RACK}\nconfig.providers=env",
     ])
     func aProtectionThatCannotBeAppliedStopsTheNodeBeforeAndAfterImport(line: String) throws {
         let result = try imported(broker + line)
@@ -80,6 +80,35 @@ import Testing
         #expect(node.nodeID == 4 && node.rack == "b")
         #expect(node.forListener("MY_HOST").maxConnections == 20)
         #expect(try load(broker, environment).nodeID == 1)
+    }
+
+    @Test func withoutProvidersAPlaceholderIsLiteral() throws {
+        let text = broker + "broker.rack=a${b}"
+        #expect(try load(text).rack == "a${b}")
+        #expect(try load(imported(text)).rack == "a${b}")
+    }
+
+    @Test func portsAndServiceLinksDoNotStopANode() throws {
+        let environment = [
+            "KAFKA_PROCESS_ROLES": "broker", "KAFKA_NODE_ID": "4", "KAFKA_CONTROLLER_QUORUM_VOTERS": "1@c:1",
+            "KAFKA_PORT": "9092", "KAFKA_TLS_PORT": "udp://10.0.0.1:1", "KAFKA_SERVICE_PORT_TLS": "1",
+            "MILLRACE_BROKER_SERVICE_HOST": "10.0.0.1", "MILLRACE_BROKER_PORT": "tcp://10.0.0.1:1",
+            "MILLRACE_BROKER_PORT_1_TCP_PROTO": "tcp",
+        ]
+        #expect(problems(nil, environment) == "")
+        #expect(problems(broker, environment) == "")
+    }
+
+    @Test func importAppliesMillracesVariablesOverKafkas() throws {
+        let text = broker + "MILLRACE_BROKER_RACK=b\nKAFKA_BROKER_RACK=a\nMILLRACE_PASSWORD=p"
+        #expect(try load(imported(text)).rack == "b")
+        #expect(problems(try imported(broker + "MILLRACE_AUTHORISATION=enforce")) != "")
+    }
+
+    @Test func aConnectionLimitOfZeroNeedsOverrides() throws {
+        let text = broker + "max.connections.per.ip=0\n"
+        #expect(problems(text).contains("no host could connect"))
+        #expect(try load(text + "max.connections.per.ip.overrides=a:5").maxConnectionsPerHost == 0)
     }
 
     @Test func aFileDoesNotSilentlyDisplaceAProtectionInTheEnvironment() {

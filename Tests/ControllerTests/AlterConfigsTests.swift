@@ -200,6 +200,16 @@ import Testing
             refused(.topic("t"), "min.compaction.lag.ms", .set("6")).contains("lower the first"))
     }
 
+    @Test mutating func connectionLimitsCannotExcludeEveryHost() throws {
+        let name = "max.connections.per.ip"
+        #expect(refused(.clusterDefault, name, .set("0")).contains("metadata level"))
+        try cluster.raiseLevel(to: MetadataFeatures.kafkaConfigs)
+        #expect(refused(.clusterDefault, name, .set("0")).contains("no host"))
+        try alter(.clusterDefault, name + ".overrides", .set("10.0.0.1:5"))
+        try alter(.clusterDefault, name, .set("0"))
+        #expect(refused(.clusterDefault, name + ".overrides", .delete).contains("no host"))
+    }
+
     @Test mutating func groupConfigsAreValidatedAndStored() throws {
         let name = "consumer.session.timeout.ms"
         #expect(refused(.group("g"), name, .set("50000")).contains("metadata level"))

@@ -23,7 +23,7 @@ struct ConfigImportCommand: ParsableCommand {
 
     @Flag(
         name: [.long, .customLong("env")],
-        help: "Apply the environment's KAFKA_* variables on top of the file.")
+        help: "Apply the environment's KAFKA_* and MILLRACE_* variables on top of the file.")
     var environment = false
 
     @Option(
@@ -61,7 +61,7 @@ struct ConfigImportCommand: ParsableCommand {
 
     private func read(_ path: String) throws -> String {
         do {
-            return try readFile(path == "-" ? "/dev/stdin" : path)
+            return try PropertiesFile.read(path == "-" ? "/dev/stdin" : path)
         } catch {
             guard case .unreadableFile(_, let reason) = error else { throw error }
             throw CommandFailure("can't read \(path): \(reason); name Kafka's server.properties")

@@ -15,14 +15,16 @@ enum KafkaEnvironment {
 
     /// Returns the key that a variable sets, or `nil` if the variable is not for Kafka.
     private static func key(ofVariable variable: String, value: String) -> String? {
-        // Kubernetes sets such variables in every container for services whose names start with "kafka".
-        let isServiceLink =
-            value.hasPrefix("tcp://")
-            || ["_SERVICE_HOST", "_SERVICE_PORT", "_PORT_"].contains { variable.contains($0) }
         let name =
             variable.removingBytes(ofPrefix: "KAFKA_CFG_")
             ?? variable.removingBytes(ofPrefix: "KAFKA_")
-        return isServiceLink ? nil : name.map(key(of:))
+        return isServiceLink(variable, value: value) ? nil : name.map(key(of:))
+    }
+
+    /// Returns whether Kubernetes or Docker has set the variable, as they do for a service such as "kafka-external".
+    static func isServiceLink(_ variable: String, value: String) -> Bool {
+        variable.hasSuffix("_PORT") && value.contains("://")
+            || ["_SERVICE_HOST", "_SERVICE_PORT", "_PORT_"].contains { variable.contains($0) }
     }
 
     /// Converts a name without prefix: one underscore is a dot, two are an underscore, and three a dash.

@@ -194,9 +194,14 @@ enum KafkaKeys {
             create.topics
             """),
         Rule(
+            .notNeeded("listeners has the ports, as in Kafka since 3.0"),
+            """
+            port
+            """),
+        Rule(
             .refused("set listeners and advertised.listeners in its place"),
             """
-            port host.name advertised.port advertised.host.name
+            host.name advertised.port advertised.host.name
             """),
         Rule(
             .refused(

@@ -27,11 +27,10 @@ struct KafkaTranslator {
             return .notNeeded("a controller uses controller.listener.names")
         }
         if entry.key == "controller.listener.names" { return translateControllerListeners() }
-        if let own = NodeConfiguration.definition(of: entry.key) {
-            // In a mapping rule, this syntax names a capture group.
-            let hasVariable =
-                entry.value.contains("${") && own.name != "ssl.principal.mapping.rules"
-            return hasVariable ? .refused("variables are not expanded; write out the value") : nil
+        if NodeConfiguration.definition(of: entry.key) != nil {
+            // Without providers, Kafka too takes the value literally.
+            let isExpanded = entry.hasPlaceholder && values["config.providers"]?.isEmpty == false
+            return isExpanded ? .refused("variables are not expanded; write out the value") : nil
         }
         // The keys of a listener may have a second prefix, for a SASL mechanism.
         let prefixes =
