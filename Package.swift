@@ -173,8 +173,8 @@ let package = Package(
         module(
             "Millrace",
             [
-                "AccessProtos", "AdminProtos", "CCrypto", "Configuration", "DataProtos",
-                "Essentials",
+                "Access", "AccessProtos", "AdminProtos", "CCrypto", "Configuration", "DataProtos",
+                "Essentials", "Identity",
                 "Network", "RPC", "Records", nioCore, nioPosix, protobuf, deque, logging,
             ], path: "Sources/Client", exclude: ["README.md"]),
         module(

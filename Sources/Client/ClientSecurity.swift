@@ -1,5 +1,7 @@
+import Access
 import Essentials
 import FoundationEssentials
+import Identity
 import Network
 import RPC
 
@@ -60,6 +62,26 @@ public struct ClientSecurity: Sendable {
             credentials.authorization = { header }
         case .token(let token)?: credentials.authorization = { "Bearer " + token() }
         case nil: break
+        }
+    }
+
+    /// Proves the password on each new connection, without sending it.
+    mutating func authenticate(with mechanism: ScramMechanism, user: String, password: String) {
+        credentials.authorization = nil
+        credentials.handshake = {
+            let scram = ScramClient(mechanism, user: user, password: password)
+            return ClientHandshake(authorization: mechanism.header(with: scram.message)) {
+                (challenge: String) throws(Failure) -> ClientHandshake? in
+                let (message, expected) = try scram.respond(to: mechanism.message(in: challenge))
+                return ClientHandshake(authorization: mechanism.header(with: message)) {
+                    (proof: String) throws(Failure) -> ClientHandshake? in
+                    if mechanism.message(in: proof) == expected { return nil }
+                    throw Failure(
+                        .saslAuthenticationFailed,
+                        "the node did not prove that it has the user's credential; check its address"
+                    )
+                }
+            }
         }
     }
 

@@ -35,7 +35,11 @@ extension ConfigurationEntry {
 
     /// Whether the entry is from a `MILLRACE_*` variable.
     var isOwnVariable: Bool {
-        if case .environment(let variable) = origin { variable.hasPrefix("MILLRACE_") } else { false }
+        if case .environment(let variable) = origin {
+            variable.hasPrefix("MILLRACE_")
+        } else {
+            false
+        }
     }
 
     /// Whether the value has the syntax of a variable to expand; in a mapping rule, that names a capture group.

@@ -51,7 +51,9 @@ struct ConfigurationLoader {
 
     private mutating func read(_ environment: [String: String]) -> [ConfigurationEntry] {
         environment.sorted(by: <).compactMap { variable, value -> ConfigurationEntry? in
-            guard let entry = ConfigurationEntry(variable: variable, value: value) else { return nil }
+            guard let entry = ConfigurationEntry(variable: variable, value: value) else {
+                return nil
+            }
             if NodeConfiguration.keysByVariable[variable] != nil || ListenerKey(entry.key) != nil
                 || KafkaTranslator.knows(entry.key)
             {
@@ -59,7 +61,8 @@ struct ConfigurationLoader {
             }
             let variables = NodeConfiguration.keys.map(\.environmentVariable)
             problems.append(
-                .unknownKey(variable, at: entry.origin, nearest: nearest(to: variable, among: variables)))
+                .unknownKey(
+                    variable, at: entry.origin, nearest: nearest(to: variable, among: variables)))
             return nil
         }
     }

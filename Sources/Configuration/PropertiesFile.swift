@@ -111,7 +111,9 @@ package enum PropertiesFile {
             case "f": units += "\u{c}".utf16
             case "u":
                 let digits = rest.prefix(4)
-                guard digits.utf8.count == 4, let unit = UInt16(digits, radix: 16) else { fallthrough }
+                guard digits.utf8.count == 4, let unit = UInt16(digits, radix: 16) else {
+                    fallthrough
+                }
                 units.append(unit)
                 rest.removeFirst(4)
             default: units += escaped.utf16

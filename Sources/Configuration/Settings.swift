@@ -43,7 +43,8 @@ package final class Settings: CompatibilitySettings, @unchecked Sendable {
         .optional(.integer(0...Int64(Int32.max)), none: String(Int32.max)), default: Int?.none,
         documentation:
             "The maximum number of connections from one IP address, per listener. Connections "
-            + "from other nodes do not count. With 0, only hosts with overrides can connect, so list the nodes too.")
+            + "from other nodes do not count. With 0, only hosts with overrides can connect, so list the nodes too."
+    )
     package let maxConnectionsByHost = Setting(
         broker: "max.connections.per.ip.overrides", .hostCounts, default: [String: Int](),
         documentation:

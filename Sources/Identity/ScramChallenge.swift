@@ -66,7 +66,7 @@ package struct ScramChallenge: Sendable {
 }
 
 extension ScramMechanism {
-    fileprivate var digest: Digest { self == .sha256 ? .sha256 : .sha512 }
+    var digest: Digest { self == .sha256 ? .sha256 : .sha512 }
 }
 
 extension ScramCredential {

@@ -90,8 +90,10 @@ import Testing
 
     @Test func portsAndServiceLinksDoNotStopANode() throws {
         let environment = [
-            "KAFKA_PROCESS_ROLES": "broker", "KAFKA_NODE_ID": "4", "KAFKA_CONTROLLER_QUORUM_VOTERS": "1@c:1",
-            "KAFKA_PORT": "9092", "KAFKA_TLS_PORT": "udp://10.0.0.1:1", "KAFKA_SERVICE_PORT_TLS": "1",
+            "KAFKA_PROCESS_ROLES": "broker", "KAFKA_NODE_ID": "4",
+            "KAFKA_CONTROLLER_QUORUM_VOTERS": "1@c:1",
+            "KAFKA_PORT": "9092", "KAFKA_TLS_PORT": "udp://10.0.0.1:1",
+            "KAFKA_SERVICE_PORT_TLS": "1",
             "MILLRACE_BROKER_SERVICE_HOST": "10.0.0.1", "MILLRACE_BROKER_PORT": "tcp://10.0.0.1:1",
             "MILLRACE_BROKER_PORT_1_TCP_PROTO": "tcp",
         ]

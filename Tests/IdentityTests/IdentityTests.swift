@@ -23,6 +23,19 @@ import Testing
             serverNonce: isReplayed ? nil : String(nonce.dropFirst(20)))
     }
 
+    @Test func theClientMatchesTheRFCExampleAndRejectsWeakChallenges() throws {
+        let client = ScramClient(
+            .sha256, user: "user", password: "pencil", nonce: String(nonce.prefix(20)))
+        let server = try challenge(first: client.message)
+        let answer = try client.respond(to: server.message)
+        #expect(answer.message == last && answer.expected == server.respond(to: last))
+        for text in [
+            "", "r=other,s=AAAA,i=4096", "r=\(nonce),s=AAAA,i=1", "r=\(nonce),s=AAAA,i=999999999",
+        ] {
+            #expect(throws: (any Error).self) { try client.respond(to: text) }
+        }
+    }
+
     @Test func exchangeMatchesTheRFCExample() throws {
         #expect(try challenge().message == "r=\(nonce),s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096")
         #expect(

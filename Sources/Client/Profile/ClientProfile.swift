@@ -1,3 +1,4 @@
+import Access
 import Configuration
 import Essentials
 import Network
@@ -13,7 +14,7 @@ package struct ClientProfile: Sendable {
         case caFile = "ssl.ca.location"
         case certificate = "ssl.certificate.location"
         case key = "ssl.key.location"
-        /// Decides only whether credentials may be sent without TLS.
+        /// Applies only without TLS.
         case mechanism = "sasl.mechanism"
         case user = "sasl.username"
         case password = "sasl.password"
@@ -39,7 +40,7 @@ package struct ClientProfile: Sendable {
         guard let path else { return }
         var problems: [String] = []
         for entry in try Self.mappingErrors({
-            try PropertiesFile.parse(try readFile(path), path: path)
+            try PropertiesFile.parse(try PropertiesFile.read(path), path: path)
         }) {
             if let problem = set(entry.key, to: entry.value) {
                 problems.append("\(path):\(entry.line): \(problem)")
@@ -63,12 +64,22 @@ package struct ClientProfile: Sendable {
             throw MillraceError(error)
         }
         configuration.security = ClientSecurity(tls: context, authentication: try authentication())
+        if !isEncrypted, mechanism != .plain, let user = values[.user],
+            let password = values[.password]
+        {
+            configuration.security.authenticate(
+                with: mechanism == .scramSHA512 ? .sha512 : .sha256, user: user, password: password)
+        }
         if let secret = try Self.mappingErrors({ try values[.secretFile].map(ClusterSecrets.read) }
         )?
         .first {
             configuration.security.authenticateAsNode(secret: secret)
         }
         return configuration
+    }
+
+    private var mechanism: SASLMechanism? {
+        values[.mechanism].flatMap { SASLMechanism(rawValue: $0.uppercased()) }
     }
 
     private func usesTLS() throws(MillraceError) -> Bool {
@@ -82,12 +93,10 @@ package struct ClientProfile: Sendable {
         }
         let chosen = SecurityProtocol(rawValue: name.uppercased())
         if chosen == .saslPlaintext, !hasFiles {
-            // This client sends the password itself, which a profile that asks for SCRAM does not permit.
-            let mechanism = values[.mechanism].flatMap { SASLMechanism(rawValue: $0.uppercased()) }
-            guard hasSecret, mechanism?.sendsSecret != true else { return false }
+            guard isSet(.tokenFile), mechanism?.sendsSecret != true else { return false }
             throw .invalidArgument(
-                "this client does not use SCRAM, so SASL_PLAINTEXT would expose the password; use a "
-                    + "SASL_SSL listener, or accept that with sasl.mechanism=PLAIN")
+                "SASL_PLAINTEXT would expose the token; use a SASL_SSL listener, or accept that with "
+                    + "sasl.mechanism=OAUTHBEARER")
         }
         guard let chosen, chosen.usesTLS || !(hasFiles || hasSecret) else {
             throw .invalidArgument(

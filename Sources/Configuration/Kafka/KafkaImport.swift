@@ -40,7 +40,9 @@ package struct KafkaImport: Sendable {
             Self.entry(of: $0, path: path)
         }
         entries += KafkaEnvironment.entries(in: environment)
-        entries += environment.sorted(by: <).compactMap { ConfigurationEntry(variable: $0.key, value: $0.value) }
+        entries += environment.sorted(by: <).compactMap {
+            ConfigurationEntry(variable: $0.key, value: $0.value)
+        }
         entries = entries.filter { !$0.isOwnVariable } + entries.filter(\.isOwnVariable)
         for argument in overrides {
             guard let entry = ConfigurationEntry(argument: argument) else {
@@ -81,12 +83,15 @@ package struct KafkaImport: Sendable {
         guard entry.key.allSatisfy({ !$0.isLowercase && $0 != "." }) else { return entry }
         // A line that names a variable in another syntax is refused as an unknown key, so that it is not lost.
         let name = unquoted(entry.key)
-        let isUnparsed = ["-", "ENV"].contains(name) && ["KAFKA_", "MILLRACE_"].contains { entry.value.contains($0) }
+        let isUnparsed =
+            ["-", "ENV"].contains(name)
+            && ["KAFKA_", "MILLRACE_"].contains { entry.value.contains($0) }
         if isUnparsed {
             return ConfigurationEntry(key: name, value: "[hidden]", origin: entry.origin)
         }
         let value = unquoted(entry.value)
-        return ConfigurationEntry(variable: name, value: value) ?? KafkaEnvironment.entries(in: [name: value]).first
+        return ConfigurationEntry(variable: name, value: value)
+            ?? KafkaEnvironment.entries(in: [name: value]).first
     }
 
     private mutating func translate(_ entries: [ConfigurationEntry]) {
@@ -111,14 +116,18 @@ package struct KafkaImport: Sendable {
             items.append((entries[index], translation))
             write(translation, of: entry)
         }
-        let hasPlaceholders = items.contains { $0.source.hasPlaceholder && NodeConfiguration.definition(of: $0.source.key) != nil }
+        let hasPlaceholders = items.contains {
+            $0.source.hasPlaceholder && NodeConfiguration.definition(of: $0.source.key) != nil
+        }
         if hasPlaceholders, let providers = source.values["config.providers"], !providers.isEmpty {
             lines += [
                 "# Kept: with this key, a node refuses ${...} in a value instead of taking it literally.",
                 PropertiesFile.line("config.providers", providers),
             ]
         } else if hasPlaceholders {
-            steps.append("Values with ${...} are taken literally. Write out those that a shell or Compose expanded.")
+            steps.append(
+                "Values with ${...} are taken literally. Write out those that a shell or Compose expanded."
+            )
         }
         for (key, value, reason) in additions where written.insert(key).inserted {
             lines += ["# Added: \(reason).", PropertiesFile.line(key, value)]

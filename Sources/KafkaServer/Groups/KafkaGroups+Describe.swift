@@ -121,7 +121,8 @@ extension KafkaGroups {
                     guard state == nil else {
                         throw Failure(
                             .policyViolation,
-                            "'\(name)' is both a consumer group and a share group; use `millrace group delete`")
+                            "'\(name)' is both a consumer group and a share group; use `millrace group delete`"
+                        )
                     }
                     partition.perform(part) { .deleteGroup(name, $0) }
                 }

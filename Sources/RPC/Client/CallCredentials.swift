@@ -11,6 +11,8 @@ package struct CallCredentials: Sendable {
     package var tls: (@Sendable () -> TLSContext)?
     /// Called for each call: the value of its `authorization` header.
     package var authorization: (@Sendable () -> String)?
+    /// Called for each new connection; an alternative to `authorization`.
+    package var handshake: (@Sendable () -> ClientHandshake)?
     package var clientID = ""
     /// Called with the throttle header of a response.
     package var onThrottle: (@Sendable (String) -> Void)?

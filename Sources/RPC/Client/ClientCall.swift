@@ -30,6 +30,10 @@ final class ClientCall: @unchecked Sendable {
     /// Whether more messages may follow the first.
     let isBidirectional: Bool
 
+    /// Whether the call is a step of a `ClientHandshake`: it is bound to its connection, and returns the reply header.
+    var isHandshake = false
+    private var handshakeReply: ByteBuffer?
+
     var deadlineIndex = -1
     private var phase = Phase.waiting
     private var sink: Sink?
@@ -138,6 +142,11 @@ final class ClientCall: @unchecked Sendable {
         unsent = []
         // The server responded before it had the whole request, so it does not need the rest.
         if let stream, stream.queuedBytes > 0 || isBidirectional { stream.reset(.cancel) }
+        if case .failure(let error) = result, error.status == .unauthenticated, !isHandshake,
+            let connection = stream?.connection
+        {
+            transport?.recordRejection(on: connection)
+        }
         transport?.done(self)
         transport = nil
         switch sink {
@@ -180,6 +189,9 @@ extension ClientCall: HTTP2StreamDelegate {
             return
         }
         httpStatus = status
+        if isHandshake {
+            handshakeReply = ByteBuffer(string: stream.headers[ClientHandshake.replyHeader] ?? "")
+        }
         if let report = transport?.credentials.onThrottle,
             let throttle = stream.headers[CallCredentials.throttleHeader]
         {
@@ -284,7 +296,7 @@ extension ClientCall: HTTP2StreamDelegate {
         case .stream where !assembler.isInsideMessage:
             complete(.success(ByteBuffer()))
         case .unary where message != nil && !assembler.isInsideMessage:
-            complete(.success(message ?? ByteBuffer()))
+            complete(.success(handshakeReply ?? message ?? ByteBuffer()))
         case .stream, .unary, nil:
             fail(Failure(status: .internalError, "the response has no complete message"))
         }
@@ -298,7 +310,7 @@ extension ClientCall: HTTP2StreamDelegate {
         switch end {
         case .complete:
             fail(Failure(status: .unknown, "\(address) closed the stream without a response"))
-        case .reset(.refusedStream) where !wasRefused && !isBidirectional:
+        case .reset(.refusedStream) where !wasRefused && !isBidirectional && !isHandshake:
             // REFUSED_STREAM guarantees that the server has not processed the call, so a retry is safe. This happens
             // before the server's SETTINGS arrive, and around a GOAWAY.
             wasRefused = true

@@ -58,6 +58,10 @@ final class ClientTransport: @unchecked Sendable {
     /// The unchanging header fields of each method.
     private var templates: [String: HTTP2Headers] = [:]
 
+    /// The `authorization` header that the current connection's handshake has established.
+    private var proof: String?
+    private var awaitsHandshake: Bool { credentials.handshake != nil && proof == nil }
+
     /// The number of calls in flight.
     private var running = 0
     /// Whether the client was deallocated; the connection then closes after the last call.
@@ -163,7 +167,7 @@ final class ClientTransport: @unchecked Sendable {
     }
 
     private func open(_ call: ClientCall) -> Bool {
-        guard case .connected(let connection) = state,
+        guard case .connected(let connection) = state, !awaitsHandshake,
             connection.streams.count
                 < (connection.hasPeerSettings ? connection.maxOpenStreams : maxOpenStreams)
         else { return false }
@@ -194,7 +198,8 @@ final class ClientTransport: @unchecked Sendable {
             guard case .connected(let connection) = self.state, let next = self.waiting.first else {
                 return
             }
-            guard next === first, !next.isDone, connection.hasPeerSettings else {
+            guard next === first, !next.isDone, connection.hasPeerSettings, !self.awaitsHandshake
+            else {
                 return self.scheduleStreamWaitCheck()
             }
             // This also notifies the transport that the connection accepts no new calls.
@@ -211,8 +216,8 @@ final class ClientTransport: @unchecked Sendable {
             case .json: list.add("connect-timeout-ms", "\(milliseconds)")
             }
         }
-        if let authorization = credentials.authorization {
-            list.add("authorization", authorization())
+        if let authorization = proof ?? credentials.authorization?() {
+            list.add("authorization", authorization)
         }
         for (name, value) in call.headers {
             list.add(name.lowercased(), value)
@@ -327,6 +332,8 @@ final class ClientTransport: @unchecked Sendable {
         connection.delegate = self
         state = .connected(connection)
         if let pingInterval { connection.confirmContact(every: pingInterval) }
+        proof = nil
+        if let step = credentials.handshake?() { send(step, on: connection) }
         openWaiting()
     }
 
@@ -396,6 +403,59 @@ final class ClientTransport: @unchecked Sendable {
             connection.close()
         }
         deadlines.cancelAll()
+    }
+}
+
+// MARK: Handshakes
+
+extension ClientTransport {
+    private func send(_ step: ClientHandshake, on connection: HTTP2Connection) {
+        let bound = NIOLoopBound(connection, eventLoop: eventLoop)
+        let call = ClientCall(
+            path: HealthService.checkPath, buffers: [], encoding: .protobuf,
+            headers: [("authorization", step.authorization)], timeout: ClientHandshake.timeout,
+            now: eventLoop.now,
+            sink: .unary { reply in
+                self.eventLoop.execute { self.received(reply, to: step, on: bound.value) }
+            })
+        call.isHandshake = true
+        call.attach(to: self)
+        running += 1
+        deadlines.add(call)
+        guard !call.open(on: connection, headers(of: call)) else { return }
+        call.fail(
+            Failure(
+                status: .unavailable, code: .networkException,
+                "\(address) is closing the connection; retry"))
+    }
+
+    private func received(
+        _ reply: Result<ByteBuffer, Failure>, to step: ClientHandshake,
+        on connection: HTTP2Connection
+    ) {
+        let isCurrent =
+            if case .connected(let current) = state { current === connection } else { false }
+        do throws(Failure) {
+            let next = try step.step(after: String(buffer: try reply.get()))
+            guard isCurrent else { return }
+            if let next { return send(next, on: connection) }
+            proof = step.authorization
+            openWaiting()
+        } catch {
+            if isCurrent { backOff() }
+            connection.close()
+            guard awaitsHandshake else { return }
+            failWaiting(
+                Failure(status: error.status, code: error.code, error.message, isUnprocessed: true))
+        }
+    }
+
+    /// Retires a connection whose handshake is no longer valid, as after the password was set again.
+    func recordRejection(on connection: HTTP2Connection) {
+        guard credentials.handshake != nil else { return }
+        eventLoop.assumeIsolated().execute {
+            if !connection.isEnded { connection.shutDownGracefully() }
+        }
     }
 }
 

@@ -4,6 +4,8 @@ package import Essentials
 package protocol CallAuthenticator: Sendable {
     /// Authenticates an `authorization` header; a connection caches the last result.
     func identify(_ caller: Caller, authorization: String) throws(Failure) -> Caller
+    /// Returns a challenge if the `authorization` header starts a handshake, and `nil` if it is for `identify`.
+    func challenge(_ caller: Caller, authorization: String) throws(Failure) -> CallChallenge?
     /// Returns whether the caller's earlier authentication is still valid.
     func isCurrent(_ caller: Caller) -> Bool
     /// Throws if the caller may not call `path`, regardless of the request body.
@@ -12,4 +14,27 @@ package protocol CallAuthenticator: Sendable {
     func isUnauthenticated(_ caller: Caller) -> Bool
     /// Whether only nodes call `path`.
     func isNodeMethod(_ path: String) -> Bool
+}
+
+extension CallAuthenticator {
+    package func challenge(_ caller: Caller, authorization: String) throws(Failure)
+        -> CallChallenge?
+    { nil }
+}
+
+/// The server's side of a `ClientHandshake`, which one later request on the same connection can answer.
+package struct CallChallenge {
+    /// Checks an `authorization` header, and returns the caller and the server's own proof.
+    package typealias Verify = (String) throws(Failure) -> (Caller, String)
+
+    let message: String
+    /// The start of an `authorization` header that answers the challenge.
+    let answerPrefix: String
+    let verify: Verify
+
+    package init(message: String, answerPrefix: String, verify: @escaping Verify) {
+        self.message = message
+        self.answerPrefix = answerPrefix
+        self.verify = verify
+    }
 }

@@ -13,7 +13,7 @@ extension ServerCall {
             fail(error, httpStatus: httpStatus)
         } else {
             do throws(Failure) {
-                caller = try connection.identify(head)
+                (caller, handshakeReply) = try connection.identify(head)
                 try connection.authenticator?.admit(caller, to: path)
             } catch {
                 failOrDefer(error, head)

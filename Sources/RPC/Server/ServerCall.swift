@@ -58,6 +58,8 @@ package final class ServerCall: @unchecked Sendable {
     var phase = Phase.receiving
     /// Set while the call's authentication is deferred.
     var deferred: Deferred?
+    /// The value of the response header that continues a `ClientHandshake`.
+    var handshakeReply: String?
     var assembler = MessageFraming.Assembler()
     var hasMessage = false
     /// The peer silence that closes the connection while this call is open.
@@ -267,12 +269,14 @@ package final class ServerCall: @unchecked Sendable {
     /// Counts a message, and sends the header fields if it is the first.
     private func beginMessage(_ buffers: [ByteBuffer], _ headers: HTTP2Headers) {
         onSend?(buffers.reduce(0) { $0 + $1.readableBytes })
-        guard let throttleReason = throttleDescription.take() else {
-            return stream.sendHeaders(headers)
-        }
         var headers = headers
-        headers.add(
-            CallCredentials.throttleHeader, PercentCoding.encode(throttleReason), isIndexed: false)
+        if let reason = throttleDescription.take() {
+            headers.add(
+                CallCredentials.throttleHeader, PercentCoding.encode(reason), isIndexed: false)
+        }
+        if let reply = handshakeReply.take() {
+            headers.add(ClientHandshake.replyHeader, reply, isIndexed: false)
+        }
         stream.sendHeaders(headers)
     }
 

@@ -25,6 +25,8 @@ final class ServerConnection: @unchecked Sendable {
     let authenticator: (any CallAuthenticator)?
     /// The last valid `authorization` header, and the caller that it authenticated.
     private var lastAuthentication: (header: String, caller: Caller)?
+    /// The challenge that the client has yet to answer.
+    private var challenge: CallChallenge?
     /// The number of calls whose authentication is deferred.
     var deferredCalls = 0
     /// The start time of the last throttled call that keeps its order.
@@ -92,14 +94,28 @@ final class ServerConnection: @unchecked Sendable {
         transport?.limitSilence(to: silenceLimits.keys.min())
     }
 
-    /// Authenticates the caller of a request.
-    func identify(_ head: RequestHead) throws(Failure) -> Caller {
+    /// Authenticates the caller of a request; the reply is for a request that is part of a handshake.
+    func identify(_ head: RequestHead) throws(Failure) -> (Caller, reply: String?) {
         var caller = caller
+        var reply: String?
         if let authenticator, let header = head.authorization {
             if let lastAuthentication, lastAuthentication.header.hasSameBytes(as: header),
                 authenticator.isCurrent(lastAuthentication.caller)
             {
                 caller = lastAuthentication.caller
+            } else if let pending = challenge, header.hasPrefix(pending.answerPrefix) {
+                challenge = nil
+                do throws(Failure) {
+                    let (known, proof) = try pending.verify(header)
+                    (caller, reply) = (known, proof)
+                } catch {
+                    // A deferred call presents its answer again.
+                    if error.retryDelayMilliseconds != nil { challenge = pending }
+                    throw error
+                }
+                lastAuthentication = (header, caller)
+            } else if let new = try authenticator.challenge(caller, authorization: header) {
+                (challenge, reply) = (new, new.message)
             } else {
                 caller = try authenticator.identify(caller, authorization: header)
                 lastAuthentication = (header, caller)
@@ -107,7 +123,7 @@ final class ServerConnection: @unchecked Sendable {
         }
         classify(caller)
         caller.clientID = head.clientID
-        return caller
+        return (caller, reply)
     }
 
     // MARK: Memory budget

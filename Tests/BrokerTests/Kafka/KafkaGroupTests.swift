@@ -369,12 +369,16 @@ import Testing
             for (index, group) in Array("gggggggi").enumerated() {
                 let joined = try await client.roundTrip(
                     Kafka.ShareGroupHeartbeat.self,
-                    .init(groupID: String(group), memberID: "m\(index)", subscribedTopicNames: topics))
+                    .init(
+                        groupID: String(group), memberID: "m\(index)", subscribedTopicNames: topics)
+                )
                 #expect(joined.error == nil)
             }
-            let both = try await client.roundTrip(Kafka.ShareGroupDescribe.self, .init(groupIDs: ["g", "i"]))
+            let both = try await client.roundTrip(
+                Kafka.ShareGroupDescribe.self, .init(groupIDs: ["g", "i"]))
             #expect(both.groups.map(\.error) == [nil, .coordinatorLoadInProgress])
-            let retry = try await client.roundTrip(Kafka.ShareGroupDescribe.self, .init(groupIDs: ["i"]))
+            let retry = try await client.roundTrip(
+                Kafka.ShareGroupDescribe.self, .init(groupIDs: ["i"]))
             #expect(retry.groups.map(\.members.count) == [1])
         }
     }

@@ -456,7 +456,7 @@ def kafka_configuration_files_keep_their_protections(binary):
     cluster = SecuredCluster(binary, [1], **{
         "listener.name.ssl.ssl.client.auth": "required", "num.io.threads": 8, "delete.topic.enable": "false",
         "listener.security.protocol.map": "PLAINTEXT:SASL_PLAINTEXT",
-        "listener.name.plaintext.sasl.enabled.mechanisms": "PLAIN",
+        "listener.name.plaintext.sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-512",
         "listener.name.sasl_ssl.sasl.enabled.mechanisms": "OAUTHBEARER"})
     Path("server.properties").write_text(
         Path("1.properties").read_text().replace("PLAINTEXT://127.0.0.1", "PLAINTEXT://").replace(
@@ -490,7 +490,10 @@ def kafka_configuration_files_keep_their_protections(binary):
 
         login = 'security.protocol=SASL_PLAINTEXT\nsasl.jaas.config=M required username="alice" password="alice-password";\n'
         assert "orders" in list_topics("PLAINTEXT", login + "sasl.mechanism=PLAIN")
-        assert "expose the password" in list_topics("PLAINTEXT", login + "sasl.mechanism=SCRAM-SHA-512")
+        scram = login + "sasl.mechanism=SCRAM-SHA-512"
+        assert "orders" in (output := list_topics("PLAINTEXT", scram)), output
+        assert "invalid user name or password" in list_topics("PLAINTEXT", scram.replace("-password", "-wrong"))
+        assert "does not offer SCRAM-SHA-256" in list_topics("PLAINTEXT", login)
         assert "did you mean" in list_topics("SSL", "securty.protocol=SSL")
         for properties in keystores.client_properties("admin"):
             assert "orders" in (output := list_topics("SSL", properties)), output
