@@ -229,7 +229,8 @@ def a_group_config_forbids_renewals():
     halves = uuid.get_most_significant_bits(), uuid.get_least_significant_bits()
     topic = b"".join(half.to_bytes(8, "big", signed=True) for half in halves)
     end = time.monotonic() + 60
-    while name.encode() not in (response := ask_coordinator("ShareAcknowledge", 2, "strict", topicID=topic, types=4))[2]:
+    renewal = {"topicID": topic, "sessionEpoch": 0, "types": 4}
+    while name.encode() not in (response := ask_coordinator("ShareAcknowledge", 2, "strict", **renewal))[2]:
         assert time.monotonic() < end, response
 
 
