@@ -23,6 +23,7 @@ import keystores
 from compatibility import old_versions_and_rejections_match_kafka
 from kafka_admin import (
     controllers_serve_kafka_admin_clients, kafka_admin_clients_manage_quotas, kafka_admin_clients_reconfigure_brokers)
+from scram import check_that_a_proof_cannot_be_replayed
 from secured import BROKERS, CONTROLLER, SecuredCluster, basic, certify, eventually
 
 RECORD = {"topic": "t", "records": [{"value": {"text": "x"}}]}
@@ -493,6 +494,7 @@ def kafka_configuration_files_keep_their_protections(binary):
         scram = login + "sasl.mechanism=SCRAM-SHA-512"
         assert "orders" in (output := list_topics("PLAINTEXT", scram)), output
         assert "invalid user name or password" in list_topics("PLAINTEXT", scram.replace("-password", "-wrong"))
+        check_that_a_proof_cannot_be_replayed(cluster.ports[1]["PLAINTEXT"], "alice", "alice-password")
         assert "does not offer SCRAM-SHA-256" in list_topics("PLAINTEXT", login)
         assert "did you mean" in list_topics("SSL", "securty.protocol=SSL")
         for properties in keystores.client_properties("admin"):
