@@ -116,15 +116,20 @@ extension KafkaGroups {
                 guard isConsumerGroup else {
                     return shareGroups.delete(name, part.converting { (_: Void) in .done })
                 }
-                shareGroups.fetchState(of: name, for: part) { state throws(Failure) in
+                let isShareGroup: ServiceCall<Bool> = part.part { result in
+                    // As in Kafka, the deletion needs neither the share coordinator nor permission to describe.
+                    guard case .success(true) = result else {
+                        return partition.perform(part) { .deleteGroup(name, $0) }
+                    }
                     // The request does not say which one it means, and its retry would delete the other.
-                    guard state == nil else {
-                        throw Failure(
+                    part.fail(
+                        Failure(
                             .policyViolation,
                             "'\(name)' is both a consumer group and a share group; use `millrace group delete`"
-                        )
-                    }
-                    partition.perform(part) { .deleteGroup(name, $0) }
+                        ))
+                }
+                shareGroups.fetchState(of: name, for: isShareGroup) {
+                    isShareGroup.succeed($0 != nil)
                 }
             }
             partition.read(found) { $0.exists(name) }
