@@ -22,18 +22,18 @@ extension Authenticator {
         let first = mechanism.message(in: authorization)
         guard !first.hasPrefix("c=") else {
             let failure = Failure(
-                .saslAuthenticationFailed,
+                .illegalSaslState,
                 "the SCRAM proof is for another connection or an earlier password; authenticate again"
             )
             throw audited(failure, of: caller, by: "password")
         }
         let scram = try challenge(caller, mechanism, first: first)
         return CallChallenge(
-            message: mechanism.header(with: scram.message), answerPrefix: mechanism.headerPrefix
+            message: mechanism.header(with: scram.message), responsePrefix: mechanism.headerPrefix
         ) {
-            (answer: String) throws(Failure) -> (Caller, String) in
+            (response: String) throws(Failure) -> (Caller, String) in
             let (known, proof) = try self.identify(
-                caller, challenge: scram, last: mechanism.message(in: answer))
+                caller, challenge: scram, last: mechanism.message(in: response))
             return (known, mechanism.header(with: proof))
         }
     }

@@ -142,10 +142,11 @@ final class ClientCall: @unchecked Sendable {
         unsent = []
         // The server responded before it had the whole request, so it does not need the rest.
         if let stream, stream.queuedBytes > 0 || isBidirectional { stream.reset(.cancel) }
-        if case .failure(let error) = result, error.status == .unauthenticated, !isHandshake,
-            let connection = stream?.connection
+        var result = result
+        if case .failure(let error) = result, error.code == .illegalSaslState, !isHandshake,
+            let transport, let connection = stream?.connection
         {
-            transport?.recordRejection(on: connection)
+            result = .failure(transport.recordRejection(error, on: connection))
         }
         transport?.done(self)
         transport = nil

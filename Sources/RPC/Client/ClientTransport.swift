@@ -55,8 +55,7 @@ final class ClientTransport: @unchecked Sendable {
     private var isStreamWaitCheckScheduled = false
     /// The interval of the PINGs of `confirmContact`.
     private var pingInterval: Duration?
-    /// The unchanging header fields of each method.
-    private var templates: [String: HTTP2Headers] = [:]
+    private var headers: ClientHeaders
 
     /// The `authorization` header that the current connection's handshake has established.
     private var proof: String?
@@ -73,7 +72,6 @@ final class ClientTransport: @unchecked Sendable {
     private static let reconnectTimeout = Duration.seconds(1)
     /// A call with a shorter timeout proves nothing about its connection by timing out.
     private static let minSuspectTimeout = Duration.milliseconds(250)
-    private static let maxTemplates = 256
 
     init(
         host: String, port: Int, eventLoop: any EventLoop, limits: RPCLimits,
@@ -88,6 +86,7 @@ final class ClientTransport: @unchecked Sendable {
         self.logger = logger
         self.onDisconnect = onDisconnect
         address = host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
+        headers = ClientHeaders(address: address, credentials: credentials)
         deadlines = DeadlineQueue(eventLoop: eventLoop)
     }
 
@@ -171,7 +170,7 @@ final class ClientTransport: @unchecked Sendable {
             connection.streams.count
                 < (connection.hasPeerSettings ? connection.maxOpenStreams : maxOpenStreams)
         else { return false }
-        return call.open(on: connection, headers(of: call))
+        return call.open(on: connection, headers.fields(of: call, proof: proof))
     }
 
     private func openWaiting() {
@@ -205,46 +204,6 @@ final class ClientTransport: @unchecked Sendable {
             // This also notifies the transport that the connection accepts no new calls.
             connection.shutDownGracefully()
         }
-    }
-
-    private func headers(of call: ClientCall) -> HTTP2Headers {
-        var list = template(call.path, call.encoding)
-        if let timeout = call.timeout {
-            let milliseconds = max(1, min(timeout.milliseconds, 99_999_999))
-            switch call.encoding {
-            case .protobuf: list.add("grpc-timeout", "\(milliseconds)m")
-            case .json: list.add("connect-timeout-ms", "\(milliseconds)")
-            }
-        }
-        if let authorization = proof ?? credentials.authorization?() {
-            list.add("authorization", authorization)
-        }
-        for (name, value) in call.headers {
-            list.add(name.lowercased(), value)
-        }
-        return list
-    }
-
-    private func template(_ path: String, _ encoding: PayloadEncoding) -> HTTP2Headers {
-        if encoding == .protobuf, let list = templates[path] { return list }
-        var list = HTTP2Headers()
-        list.reserve(fields: 10, bytes: 256)
-        list.add(":method", "POST")
-        list.add(":scheme", credentials.tls == nil ? "http" : "https")
-        list.add(":authority", address)
-        list.add(":path", path)
-        if !credentials.clientID.isEmpty {
-            list.add(CallCredentials.clientIDHeader, credentials.clientID)
-        }
-        switch encoding {
-        case .protobuf:
-            list.add("content-type", "application/grpc+proto")
-            list.add("te", "trailers")
-            if templates.count < Self.maxTemplates { templates[path] = list }
-        case .json:
-            list.add("content-type", "application/json")
-        }
-        return list
     }
 
     func recordResponse() { responseCount &+= 1 }
@@ -422,7 +381,7 @@ extension ClientTransport {
         call.attach(to: self)
         running += 1
         deadlines.add(call)
-        guard !call.open(on: connection, headers(of: call)) else { return }
+        guard !call.open(on: connection, headers.fields(of: call, proof: proof)) else { return }
         call.fail(
             Failure(
                 status: .unavailable, code: .networkException,
@@ -451,11 +410,15 @@ extension ClientTransport {
     }
 
     /// Retires a connection whose handshake is no longer valid, as after the password was set again.
-    func recordRejection(on connection: HTTP2Connection) {
-        guard credentials.handshake != nil else { return }
+    ///
+    /// - Returns: the call's failure, which is retriable: only the next handshake shows whether the password is wrong.
+    func recordRejection(_ error: Failure, on connection: HTTP2Connection) -> Failure {
+        guard credentials.handshake != nil else { return error }
         eventLoop.assumeIsolated().execute {
             if !connection.isEnded { connection.shutDownGracefully() }
         }
+        return Failure(
+            status: .unavailable, code: .networkException, error.message, isUnprocessed: true)
     }
 }
 

@@ -22,19 +22,20 @@ extension CallAuthenticator {
     { nil }
 }
 
-/// The server's side of a `ClientHandshake`, which one later request on the same connection can answer.
+/// The server's side of a `ClientHandshake`, which one later request on the same connection
+/// can respond to.
 package struct CallChallenge {
     /// Checks an `authorization` header, and returns the caller and the server's own proof.
     package typealias Verify = (String) throws(Failure) -> (Caller, String)
 
     let message: String
-    /// The start of an `authorization` header that answers the challenge.
-    let answerPrefix: String
+    /// The start of an `authorization` header that responds to the challenge.
+    let responsePrefix: String
     let verify: Verify
 
-    package init(message: String, answerPrefix: String, verify: @escaping Verify) {
+    package init(message: String, responsePrefix: String, verify: @escaping Verify) {
         self.message = message
-        self.answerPrefix = answerPrefix
+        self.responsePrefix = responsePrefix
         self.verify = verify
     }
 }

@@ -25,7 +25,7 @@ final class ServerConnection: @unchecked Sendable {
     let authenticator: (any CallAuthenticator)?
     /// The last valid `authorization` header, and the caller that it authenticated.
     private var lastAuthentication: (header: String, caller: Caller)?
-    /// The challenge that the client has yet to answer.
+    /// The challenge that the client has yet to respond to.
     private var challenge: CallChallenge?
     /// The number of calls whose authentication is deferred.
     var deferredCalls = 0
@@ -103,13 +103,13 @@ final class ServerConnection: @unchecked Sendable {
                 authenticator.isCurrent(lastAuthentication.caller)
             {
                 caller = lastAuthentication.caller
-            } else if let pending = challenge, header.hasPrefix(pending.answerPrefix) {
+            } else if let pending = challenge, header.hasPrefix(pending.responsePrefix) {
                 challenge = nil
                 do throws(Failure) {
                     let (known, proof) = try pending.verify(header)
                     (caller, reply) = (known, proof)
                 } catch {
-                    // A deferred call presents its answer again.
+                    // A deferred call presents its response again.
                     if error.retryDelayMilliseconds != nil { challenge = pending }
                     throw error
                 }
