@@ -101,6 +101,19 @@ extension Failure {
             "transactional id '\(id)' does not have producer id \(producer.id); initialize first")
     }
 
+    static func notOpen(_ id: String, _ transaction: Transaction) -> Failure {
+        Failure(
+            .invalidTransactionState,
+            "'\(id)' has no open transaction: its state is \(transaction.stateName), and one starts with its"
+                + " first write")
+    }
+
+    static func conflictingOutcome(_ id: String, commits: Bool) -> Failure {
+        Failure(
+            .invalidTransactionState,
+            "this transaction of '\(id)' is already \(commits ? "committed" : "aborted")")
+    }
+
     static func fenced(_ id: String) -> Failure {
         Failure(
             .producerFenced,

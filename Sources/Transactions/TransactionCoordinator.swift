@@ -182,7 +182,7 @@ package struct TransactionCoordinator: Sendable {
             guard let transaction = transactions[id] else {
                 throw Failure(.transactionalIDNotFound, "there is no transactional id '\(id)'")
             }
-            guard transaction.phase == .open else { throw Self.notOpen(id, transaction) }
+            guard transaction.phase == .open else { throw .notOpen(id, transaction) }
             return abort(transaction, of: id, recoverableBy: transaction.producer)
         case .fence(let producer, let abortsOngoing):
             return try fence(producer, of: id, abortsOngoing: abortsOngoing)
@@ -300,7 +300,7 @@ package struct TransactionCoordinator: Sendable {
                 return known
             }
             if previous.end == .committed || previous.end == .aborted {
-                throw Self.conflictingOutcome(id, commits: !commits)
+                throw .conflictingOutcome(id, commits: !commits)
             }
         }
         var transaction = try transaction(id, of: producer)
@@ -308,7 +308,7 @@ package struct TransactionCoordinator: Sendable {
         case .ending: return nil
         case .open: break
         case .empty, .ended:
-            guard !commits else { throw Self.notOpen(id, transaction) }
+            guard !commits else { throw .notOpen(id, transaction) }
             // A write that would have started the transaction may be in flight; the epoch bump fences it.
             begin(&transaction)
         }
@@ -332,10 +332,10 @@ package struct TransactionCoordinator: Sendable {
         var transaction = known
         switch transaction.phase {
         case .empty:
-            throw Self.notOpen(id, transaction)
+            throw .notOpen(id, transaction)
         case .ending(let decision), .ended(let decision):
             guard decision.commits == commits else {
-                throw Self.conflictingOutcome(id, commits: decision.commits)
+                throw .conflictingOutcome(id, commits: decision.commits)
             }
             return transaction
         case .open:
@@ -404,19 +404,6 @@ package struct TransactionCoordinator: Sendable {
             transaction.phase = .empty
             return store(transaction, of: id)
         }
-    }
-
-    private static func notOpen(_ id: String, _ transaction: Transaction) -> Failure {
-        Failure(
-            .invalidTransactionState,
-            "'\(id)' has no open transaction: its state is \(transaction.stateName), and one starts with its"
-                + " first write")
-    }
-
-    private static func conflictingOutcome(_ id: String, commits: Bool) -> Failure {
-        Failure(
-            .invalidTransactionState,
-            "this transaction of '\(id)' is already \(commits ? "committed" : "aborted")")
     }
 
     // MARK: State changes
