@@ -26,8 +26,8 @@ package class CompatibilitySettings: CoordinatorSettings, @unchecked Sendable {
         topic: "internal.segment.bytes",
         .optional(.bytes(1...Int64(Int32.max)), none: String(Int32.max)), default: Int?.none,
         documentation:
-            "Overrides segment.bytes, but as a cluster default not a topic's own. Tests for "
-            + "Kafka 4 use it to get small segments.")
+            "Overrides segment.bytes, except that a topic's own segment.bytes takes precedence "
+            + "over a default. Tests for Kafka 4 use it to get small segments.")
     package let segmentJitter = Setting(
         topic: "segment.jitter.ms", brokerName: "log.roll.jitter.ms",
         .integer(0...Int64.max, unit: "milliseconds"), default: 0,
@@ -154,7 +154,7 @@ package class CompatibilitySettings: CoordinatorSettings, @unchecked Sendable {
         .text("comma-separated config names", read: { $0 }, write: { (names: String) in names }),
         default: "",
         documentation:
-            "Has no effect: brokers note here which share group settings Kafka's tools have "
+            "Has no effect: brokers record here which share group settings Kafka's tools have "
             + "set to their default values, to describe them as set.")
     package let deadLetterTopicName = Setting(
         group: "errors.deadletterqueue.topic.name", .noDeadLetterTopic, default: "",

@@ -107,11 +107,14 @@ package class StorageSettings: ReplicationSettings, @unchecked Sendable {
             "How long the renamed files of a deleted segment stay on disk before they are "
             + "removed. They stay for one day at most.")
     package let producerIDExpiration = Setting(
-        broker: "producer.id.expiration.ms", .milliseconds(1_000...Int64(Int32.max)),
+        broker: "producer.id.expiration.ms",
+        SettingType<Duration>.milliseconds(1...Int64(Int32.max)).clamped(
+            to: Duration.seconds(1)...Duration.milliseconds(Int32.max)),
         default: .seconds(86_400),
         documentation:
             "How long a partition keeps the state of an idle idempotent producer. Duplicate "
-            + "batches are detected for this long, unless producer.state.max.bytes is reached.")
+            + "batches are detected for this long, unless producer.state.max.bytes is reached. "
+            + "A value below one second acts as one second.")
     package let producerStateMaxBytes = Setting(
         broker: "producer.state.max.bytes", .bytes(4_096...1 << 40), default: 512 << 20,
         documentation:
@@ -168,8 +171,11 @@ package class StorageSettings: ReplicationSettings, @unchecked Sendable {
         broker: "log.cleaner.threads", .integer(1...64), default: 1,
         documentation: "The number of logs that a broker compacts concurrently.")
     package let cleanerBackoff = Setting(
-        broker: "log.cleaner.backoff.ms", .milliseconds(1...86_400_000), default: .seconds(15),
-        documentation: "How often the log cleaner checks for logs to compact.")
+        broker: "log.cleaner.backoff.ms",
+        SettingType<Duration>.milliseconds(0...Int64.max).clamped(
+            to: Duration.milliseconds(1)...Duration.seconds(86_400)), default: .seconds(15),
+        documentation:
+            "How often the log cleaner checks for logs to compact. It checks at least once a day.")
     package let cleanerDedupeBufferSize = Setting(
         broker: "log.cleaner.dedupe.buffer.size", .bytes(4_096...1 << 36), default: 128 << 20,
         documentation:

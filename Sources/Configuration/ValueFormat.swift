@@ -53,7 +53,7 @@ package enum ValueFormat: Equatable, Sendable {
     }
 
     /// The maximum length of a dynamic value; for an open list, that of a string in Kafka's protocol.
-    var maxBytes: Int { if case .list = self { Int(Int16.max) } else { 1000 } }
+    package var maxBytes: Int { if case .list = self { Int(Int16.max) } else { 1000 } }
 
     private static func number(_ unit: String) -> String {
         unit.isEmpty ? "an integer" : "a number of \(unit)"

@@ -103,8 +103,10 @@ extension ControllerState {
                 throw Failure(
                     .invalidConfig, "\(definition.name) is not a list; set it or delete it")
             }
-            // Invalid items are rejected even if they would change nothing.
-            if let problem = definition.validationError(for: items) {
+            // As in Kafka, subtracting an item that the list cannot contain changes nothing.
+            let skipsValidation =
+                operation == .subtract(items) && items.utf8.count <= definition.values.maxBytes
+            if !skipsValidation, let problem = definition.validationError(for: items) {
                 throw Failure(.invalidConfig, problem)
             }
             let named = ValueFormat.elements(of: items)
@@ -206,6 +208,10 @@ extension ControllerState {
     /// Rejects dynamic limits with which no host could connect to a broker; the brokers' files are unknown here.
     private func checkConnectionLimits(in next: MetadataImage) throws(Failure) {
         for resource in next.configs.keys {
+            switch resource {
+            case .topic, .group: continue
+            case .broker, .clusterDefault: break
+            }
             let settings = next.settings(of: resource)
             guard settings.maxConnectionsPerHost == 0,
                 !settings.maxConnectionsByHost.values.contains(where: { $0 > 0 })

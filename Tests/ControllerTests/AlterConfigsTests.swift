@@ -66,6 +66,7 @@ import Testing
         #expect(try entry(.topic("t"), "cleanup.policy").value == "delete,compact")
         try alter(.topic("t"), "cleanup.policy", .append("compact"))
         try alter(.topic("t"), "cleanup.policy", .subtract("delete"))
+        try alter(.topic("t"), "cleanup.policy", .subtract("burn"))
         #expect(try entry(.topic("t"), "cleanup.policy").value == "compact")
         #expect(
             refused(.topic("t"), "cleanup.policy", .subtract("compact"))

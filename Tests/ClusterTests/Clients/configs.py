@@ -81,6 +81,9 @@ def topics():
                     {"compression.gzip.level": "0"}):
         create("refused", configs, "INVALID_CONFIG")
         alter("TOPIC", "all", configs, "INVALID_CONFIG")
+    expect(describe("TOPIC", "absent"), "UNKNOWN_TOPIC_OR_PART", "describing an unknown topic")
+    expect(describe("TOPIC", "(no name)"), "TOPIC_EXCEPTION", "describing an invalid name")
+    create("__cluster_metadata", {}, "INVALID_REQUEST")
 
 
 def mirror_maker():
@@ -92,7 +95,7 @@ def mirror_maker():
     alter("TOPIC", "absent", {"no.such": None}, "UNKNOWN_TOPIC_OR_PART")
     throttled = "leader.replication.throttled.replicas"
     alter("TOPIC", "mirror", {throttled: "0:1,1:1"}, operation=AlterConfigOpType.APPEND)
-    alter("TOPIC", "mirror", {throttled: "0:1"}, operation=AlterConfigOpType.SUBTRACT)
+    alter("TOPIC", "mirror", {throttled: "0:1,0"}, operation=AlterConfigOpType.SUBTRACT)
     expect(describe("TOPIC", "mirror")[throttled].value, "1:1", "the changed list")
 
 
@@ -102,7 +105,8 @@ def brokers():
         expect(known[key].value, "1", key)
     live = {"log.retention.ms": "7000000", "log.cleaner.delete.retention.ms": "5", "log.cleaner.threads": "2",
             "log.flush.interval.ms": "9", "max.connections.per.ip": "900", "num.io.threads": "16",
-            "num.network.threads": "4", "num.recovery.threads.per.data.dir": "3", "max.connection.creation.rate": "1000"}
+            "num.network.threads": "4", "num.recovery.threads.per.data.dir": "3", "max.connection.creation.rate": "1000",
+            "producer.id.expiration.ms": "100", "log.cleaner.backoff.ms": str(2**63 - 1)}
     alter("BROKER", BROKER, live)
     known = describe("BROKER", BROKER)
     expect({key: known[key].value for key in live if not known[key].is_read_only}, live, "the live configs")
