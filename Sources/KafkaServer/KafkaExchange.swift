@@ -200,11 +200,11 @@ final class KafkaExchange: @unchecked Sendable {
 
     private func measure() {
         let time = (eventLoop.now - startTime).nanoseconds - idleTime.nanoseconds
-        connection.meter.recordCompletion(route?.number ?? 0, nanoseconds: time)
+        connection.meter.recordCompletion(route?.metricIndex ?? 0, nanoseconds: time)
         if let rejection {
-            connection.meter.recordError(route?.number ?? 0, rejection.kafkaCode.name)
+            connection.meter.recordError(route?.metricIndex ?? 0, rejection.kafkaCode.name)
         } else if case .disconnect? = outcome {
-            connection.meter.recordError(route?.number ?? 0, "hang_up")
+            connection.meter.recordError(route?.metricIndex ?? 0, "hang_up")
         }
         // These requests wait for other group members, so they are not logged as slow.
         let waitsForOthers = [Kafka.JoinGroup.key, Kafka.SyncGroup.key].contains(header.apiKey)

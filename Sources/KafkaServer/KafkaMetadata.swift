@@ -93,19 +93,22 @@ struct KafkaMetadata: Sendable {
         } else if let name = wanted.name {
             topic.error =
                 failures[name].map { $0.isRetriable ? .leaderNotAvailable : $0.kafkaCode }
-                ?? Self.error(ofUnknown: name)
+                ?? ErrorCode(ofUnknownTopic: name)
         } else {
             topic.error = .unknownTopicID
         }
         return topic
     }
+}
 
-    private static func error(ofUnknown name: String) -> ErrorCode {
+extension ErrorCode {
+    /// The error for a topic that does not exist; clients do not retry that of an invalid name.
+    init(ofUnknownTopic name: String) {
         do throws(Failure) {
             try ControllerState.checkName(name)
-            return .unknownTopicOrPartition
+            self = .unknownTopicOrPartition
         } catch {
-            return error.kafkaCode
+            self = error.kafkaCode
         }
     }
 }

@@ -28,13 +28,13 @@ package struct KafkaRoutes: Sendable {
 
     /// Creates a broker's routes, for all APIs.
     package init(
-        _ services: Services, spread: MetadataPropagation, configuration: NodeConfiguration
+        _ services: Services, propagation: MetadataPropagation, configuration: NodeConfiguration
     ) {
         let metadata = services.metadata.metadata
         let admin = KafkaAdmin(
             services: AdminServices(
                 clusterID: services.metadata.clusterID, cluster: services.cluster,
-                node: .broker(services)), spread: spread, configuration: configuration)
+                node: .broker(services)), propagation: propagation, configuration: configuration)
         let topics = KafkaTopicCreation(admin: admin)
         let shareGroups = KafkaShareGroups(service: services.shareGroups, groups: services.groups)
         let shareAdmin = KafkaShareGroupAdmin(
@@ -62,7 +62,7 @@ package struct KafkaRoutes: Sendable {
 
     /// Creates a controller's routes (KIP-919).
     package init(
-        clusterID: String, cluster: ClusterService, spread: MetadataPropagation,
+        clusterID: String, cluster: ClusterService, propagation: MetadataPropagation,
         configuration: NodeConfiguration,
         quorum: @escaping @Sendable () async -> ControllerEndpoints
     ) {
@@ -70,7 +70,7 @@ package struct KafkaRoutes: Sendable {
         let admin = KafkaAdmin(
             services: AdminServices(
                 clusterID: clusterID, cluster: cluster, node: .controller(quorum: quorum)),
-            spread: spread, configuration: configuration)
+            propagation: propagation, configuration: configuration)
         self.init(
             handlers: [
                 admin, KafkaTopicCreation(admin: admin), KafkaAuthentication.Handler(),
@@ -82,9 +82,9 @@ package struct KafkaRoutes: Sendable {
 
     subscript(key: Int16) -> KafkaRoute? { routes[key] }
 
-    /// The metric label for each `KafkaRoute.number`; 0 is for unsupported APIs.
+    /// The metric label for each `KafkaRoute.metricIndex`; 0 is for unsupported APIs.
     var methodNames: [String] {
-        ["unknown"] + routes.values.sorted { $0.number < $1.number }.map(\.name)
+        ["unknown"] + routes.values.sorted { $0.metricIndex < $1.metricIndex }.map(\.name)
     }
 
     /// Serves an API with a handler that runs on `KafkaCall.eventLoop`.
@@ -103,7 +103,8 @@ package struct KafkaRoutes: Sendable {
             versions.clamped(to: api.versions) == versions,
             "\(api) cannot be decoded in all of \(versions)")
         routes[api.key] = KafkaRoute(
-            name: "\(api)", number: routes[api.key]?.number ?? routes.count + 1, versions: versions,
+            name: "\(api)", metricIndex: routes[api.key]?.metricIndex ?? routes.count + 1,
+            versions: versions,
             options: options
         ) { exchange throws(KafkaWireError) in
             let (request, placeholders, bytes) = try api.request(
@@ -163,7 +164,7 @@ struct KafkaRoute: Sendable {
 
     let name: String
     /// Counts from 1.
-    let number: Int
+    let metricIndex: Int
     let versions: ClosedRange<Int16>
     let options: Options
     /// Decodes the request and starts its handler.

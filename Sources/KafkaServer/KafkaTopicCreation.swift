@@ -41,7 +41,7 @@ struct KafkaTopicCreation: Sendable {
                     validateOnly: request.validateOnly, within: quota, for: context.caller))
         }
         if !request.validateOnly {
-            await admin.spread.waitForAllBrokers()
+            await admin.propagation.waitForAllBrokers()
             response.throttleMilliseconds = quota.throttleMilliseconds
         }
         guard context.version >= 5 else { return response }
@@ -74,6 +74,10 @@ struct KafkaTopicCreation: Sendable {
         var entry = Kafka.CreateTopics.Response.Topic(name: topic.name, configs: [])
         do {
             if isRepeated { throw Failure.repeatedResource }
+            guard topic.name != KafkaAdmin.metadataTopic else {
+                throw Failure(
+                    .invalidRequest, "this name is reserved for the metadata log; choose another")
+            }
             try admin.services.cluster.authorize(.createTopic(topic.name), of: caller)
             if !validateOnly { try quota.check() }
             let created = try await admin.services.cluster.createTopic(
@@ -138,7 +142,7 @@ struct KafkaTopicCreation: Sendable {
                 if failure.isRetriable { break }
             }
         }
-        if failures.count < missing.count { await admin.spread.waitForAllBrokers() }
+        if failures.count < missing.count { await admin.propagation.waitForAllBrokers() }
         return failures
     }
 }

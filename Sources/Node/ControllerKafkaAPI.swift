@@ -39,10 +39,11 @@ final class ControllerKafkaAPI: Sendable {
         let local = configuration.nodeID
         let cluster = ClusterService(
             metadata: { self.image.withLock { $0 } }, forwarder: forwarder, security: security)
-        let spread = MetadataPropagation(
+        let propagation = MetadataPropagation(
             local: local, metadata: cluster.metadata, peers: brokers, forwarder: forwarder)
         return KafkaRoutes(
-            clusterID: clusterID, cluster: cluster, spread: spread, configuration: configuration
+            clusterID: clusterID, cluster: cluster, propagation: propagation,
+            configuration: configuration
         ) {
             (try? await self.eventLoop.submit { self.endpoints(including: local) }.get())
                 ?? ControllerEndpoints()

@@ -11,7 +11,7 @@ package import RPC
 /// Handles the methods of `millrace.v1.Access` that a broker does more for than forward.
 package enum AccessHandler {
     package static func register(
-        _ security: NodeSecurity, cluster: ClusterService, spread: MetadataPropagation,
+        _ security: NodeSecurity, cluster: ClusterService, propagation: MetadataPropagation,
         in router: inout Router
     ) {
         let access = AccessService(security)
@@ -20,7 +20,7 @@ package enum AccessHandler {
             let response: WireAlterAccessResponse = try await cluster.send(
                 request, to: context.path, timeout: .seconds(10), for: context.caller)
             // Clients do not retry a denied request, so wait until every broker has the new user or ACL.
-            await spread.waitForAllBrokers()
+            await propagation.waitForAllBrokers()
             return response
         }
         router.unary(MethodPath.access + "ExplainAccess") {

@@ -81,7 +81,7 @@ extension KafkaAdmin {
                 failures.append(error)
             }
         }
-        if failures.contains(nil) { await spread.waitForAllBrokers() }
+        if failures.contains(nil) { await propagation.waitForAllBrokers() }
         return failures
     }
 }

@@ -11,7 +11,7 @@ import NodeCore
 /// `DescribeCluster`, `DescribeQuorum`, `UpdateFeatures` and `UnregisterBroker`.
 extension KafkaAdmin {
     /// The topic name under which Kafka's protocol describes the metadata log.
-    private static let metadataTopic = "__cluster_metadata"
+    static let metadataTopic = "__cluster_metadata"
 
     func describeCluster(
         _ request: Kafka.DescribeCluster.Request, _ context: KafkaContext
@@ -86,7 +86,7 @@ extension KafkaAdmin {
             wire.id = request.brokerID
             let _: WireUnregisterBrokerResponse = try await sendToController(
                 "Admin/UnregisterBroker", wire, for: context.caller)
-            await spread.waitForAllBrokers()
+            await propagation.waitForAllBrokers()
         } catch {
             (response.error, response.errorMessage) = error.kafkaError
         }
@@ -120,7 +120,7 @@ extension KafkaAdmin {
         guard !wire.updates.isEmpty else { return }
         let _: WireUpdateFeaturesResponse = try await sendToController(
             "Admin/UpdateFeatures", wire, for: caller)
-        await spread.waitForAllBrokers()
+        await propagation.waitForAllBrokers()
     }
 
     private func brokers(includingFenced: Bool, for caller: Caller) -> [Kafka.DescribeCluster

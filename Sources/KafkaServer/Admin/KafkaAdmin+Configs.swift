@@ -79,7 +79,7 @@ extension KafkaAdmin {
             }
             response.resources.append(entry)
         }
-        await spread.waitForAllBrokers()
+        await propagation.waitForAllBrokers()
         return response
     }
 
@@ -104,7 +104,7 @@ extension KafkaAdmin {
             }
             response.resources.append(entry)
         }
-        await spread.waitForAllBrokers()
+        await propagation.waitForAllBrokers()
         return response
     }
 
@@ -146,6 +146,7 @@ extension KafkaAdmin {
         let view = configView
         switch resource {
         case .configs(.topic(let name)):
+            try ControllerState.checkName(name)
             try view.image.checkExists(.topic(name))
             return view.topic(name)
         case .configs(.group(let name)):

@@ -15,7 +15,7 @@ extension KafkaAdmin {
         var response = Kafka.ElectLeaders.Response()
         do throws(Failure) {
             response.topics = try await elect(request, for: context.caller)
-            await spread.waitForAllBrokers()
+            await propagation.waitForAllBrokers()
         } catch {
             response.error = error.kafkaCode
             // Version 0 has no top-level error field.
@@ -36,7 +36,7 @@ extension KafkaAdmin {
         var response = Kafka.AlterPartitionReassignments.Response()
         do throws(Failure) {
             response.topics = try await reassign(request, for: context.caller)
-            await spread.waitForAllBrokers()
+            await propagation.waitForAllBrokers()
         } catch {
             (response.error, response.errorMessage) = error.kafkaError
         }
@@ -101,8 +101,10 @@ extension KafkaAdmin {
             })
         var ends: [WireElectLeadersRequest.LogEnd] = []
         for broker in metadata.brokers.values where !broker.fenced {
-            let response: WireDescribeLogDirsResponse? = try? await spread.peers.client(for: broker)
-                .call(MethodPath.describeLogDirs, request, timeout: .seconds(10))
+            let response: WireDescribeLogDirsResponse? = try? await propagation.peers.client(
+                for: broker
+            )
+            .call(MethodPath.describeLogDirs, request, timeout: .seconds(10))
             for replica in response?.logDirs.flatMap(\.replicas) ?? []
             where !replica.isFuture
                 && partitions.contains(

@@ -43,7 +43,7 @@ extension KafkaAdmin {
         var response = Kafka.DeleteTopics.Response()
         // C12: topics are their ids. Resolve the names now: while the controller is slow, the client may time out,
         // delete the topic through another broker and recreate it, and the new topic must survive.
-        if topics.contains(where: { find($0) == nil }) { await spread.waitForAllBrokers() }
+        if topics.contains(where: { find($0) == nil }) { await propagation.waitForAllBrokers() }
         let found = topics.map { (topic: $0, known: find($0)) }
         // One topic may be listed by its name and by its id.
         let repeated = found.repeatedKeys { $0.known?.name ?? $0.topic.key }
@@ -85,7 +85,7 @@ extension KafkaAdmin {
             }
             response.topics.append(entry)
         }
-        await spread.waitForAllBrokers()
+        await propagation.waitForAllBrokers()
         return response
     }
 
@@ -140,7 +140,7 @@ extension KafkaAdmin {
             response.results.append(entry)
         }
         response.throttleMilliseconds = quota.throttleMilliseconds
-        await spread.waitForAllBrokers()
+        await propagation.waitForAllBrokers()
         return response
     }
 }
@@ -218,7 +218,7 @@ extension Kafka.DescribeTopicPartitions.Response {
                 continue
             }
             guard let topic = image.topic(named: name) else {
-                topics.append(Topic(error: .unknownTopicOrPartition, name: name))
+                topics.append(Topic(error: ErrorCode(ofUnknownTopic: name), name: name))
                 continue
             }
             let first = name == start?.name ? max(0, Int(start?.partition ?? 0)) : 0

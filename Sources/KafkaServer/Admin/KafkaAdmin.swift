@@ -9,7 +9,7 @@ import SwiftProtobuf
 /// Requests go to the active controller or to the same services as those of the gRPC API, so the same rules apply.
 struct KafkaAdmin: Sendable {
     let services: AdminServices
-    let spread: MetadataPropagation
+    let propagation: MetadataPropagation
     let configuration: NodeConfiguration
 
     /// The timeout of requests to the active controller.

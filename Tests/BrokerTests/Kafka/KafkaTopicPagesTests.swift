@@ -40,6 +40,13 @@ import Testing
         #expect(pages == [["a0", "a1"], ["a2", "b0"], ["b1"]])
     }
 
+    @Test func invalidNamesAreNotReportedAsUnknown() throws {
+        let image = try image()
+        let request = Request(topics: [.init(name: "a b")])
+        let page = Kafka.DescribeTopicPartitions.Response(to: request, in: image) { _ in .max }
+        #expect(page.topics.map(\.error) == [.invalidTopicException])
+    }
+
     @Test func unknownTopicsAreReported() throws {
         let request = Request(topics: [.init(name: "c"), .init(name: "b")])
         let page = Kafka.DescribeTopicPartitions.Response(to: request, in: try image()) { _ in .max
