@@ -98,7 +98,7 @@ package final class Settings: CompatibilitySettings, @unchecked Sendable {
         documentation:
             "Requests that take longer are logged with their client and trace ID. The time that a "
             + "fetch waits for new records is excluded.")
-    package let maxMeasuredTopics = Setting(
+    package let maxTopicsWithMetrics = Setting(
         "metrics.topics.max", .integer(0...100_000), default: 200,
         documentation:
             "The maximum number of topics with their own metrics. All other topics are "

@@ -129,12 +129,12 @@ extension ControllerState {
         }
 
         let directoryStatus = DirectoryStatus(of: request, after: known)
-        let comparesLogs = eligibleLeaderWait > .zero
+        let comparesLogsBeforeElection = eligibleLeaderWait > .zero
         // A lost directory changes no partition here: the broker reports which logs were in it (S12).
         var reply = RegistrationReply(
             epoch: .none, hasLostDirectories: !directoryStatus.lost.isEmpty)
         // C5: the broker leaves every ISR in the change that registers it.
-        builder.retire(
+        builder.deactivate(
             request.broker, because: .brokerRestarted,
             with: { offset in
                 // C1: broker epochs are unique and rise, because each is the offset of its registration record.
@@ -154,21 +154,21 @@ extension ControllerState {
             let wasOffline = update.offlineReplicas.contains(request.broker)
             update.offlineReplicas.removeAll { $0 == request.broker }
             let topic = image.topics[id.topic]?.name ?? ""
-            let trust = ELREligibility(
+            let eligibility = ELREligibility(
                 stoppedCleanly: stoppedCleanly, wasOffline: wasOffline,
-                countsOnlyDurable: request.flushPolicy.map { policy in
+                countsDurableOnly: request.flushPolicy.map { policy in
                     (image.value(of: Settings.all.flushPolicy, for: .topic(topic)) ?? policy)
                         == .commit
                         && flushPolicyChanges.isSettled(topic: topic, at: now)
                 } ?? false)
-            switch trust {
+            switch eligibility {
             case .complete:
                 let isProven = stoppedCleanly && !wasOffline && !request.isDirectoryBehind
-                if comparesLogs, !isProven { update.unproven = request.broker }
+                if comparesLogsBeforeElection, !isProven { update.unproven = request.broker }
             case .mayLackNewest where update.state.isOnlyCandidate(request.broker):
                 // No other replica could have more records.
                 reply.soleCandidateCount += 1
-            case .mayLackNewest: update.distrusted = request.broker
+            case .mayLackNewest: update.ineligible = request.broker
             }
         }
         sessions[request.broker] = Session(

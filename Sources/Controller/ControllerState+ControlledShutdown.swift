@@ -8,7 +8,7 @@ extension ControllerState {
         _ broker: BrokerRegistration, _ builder: inout MetadataChangeBuilder
     ) -> Bool {
         if !broker.inControlledShutdown {
-            builder.retire(
+            builder.deactivate(
                 broker.id, because: .brokerStopped,
                 with: { _ in
                     .brokerChange(

@@ -122,7 +122,7 @@ extension ControllerState {
             if state != .online { update.offlineReplicas.append(broker) }
             if state == .corrupt { update.corrupt = broker }
             // A delayed report must not discredit the records that the replica has fetched since.
-            if replica.isLost, isFenced || wasOffline { update.distrusted = broker }
+            if replica.isLost, isFenced || wasOffline { update.ineligible = broker }
         }
         switch state {
         case .full:

@@ -11,8 +11,8 @@ enum ELREligibility {
     /// - Parameters:
     ///   - stoppedCleanly: the broker's previous process shut down cleanly.
     ///   - wasOffline: the replica was offline then, so the clean shutdown did not cover it.
-    ///   - countsOnlyDurable: the partition's records were committed under `flush.policy=commit`.
-    init(stoppedCleanly: Bool, wasOffline: Bool, countsOnlyDurable: Bool) {
-        self = countsOnlyDurable || (stoppedCleanly && !wasOffline) ? .complete : .mayLackNewest
+    ///   - countsDurableOnly: the partition's records were committed under `flush.policy=commit`.
+    init(stoppedCleanly: Bool, wasOffline: Bool, countsDurableOnly: Bool) {
+        self = countsDurableOnly || (stoppedCleanly && !wasOffline) ? .complete : .mayLackNewest
     }
 }

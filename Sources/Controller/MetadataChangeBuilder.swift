@@ -133,7 +133,7 @@ struct MetadataChangeBuilder {
 extension MetadataChangeBuilder {
     /// Fences a broker, removes it from every ISR, and elects new leaders.
     mutating func fence(_ broker: BrokerRegistration) {
-        retire(
+        deactivate(
             broker.id, because: .brokerFenced,
             with: { _ in
                 .brokerChange(BrokerChange(id: broker.id, epoch: broker.epoch, fenced: true))
@@ -144,7 +144,7 @@ extension MetadataChangeBuilder {
     ///
     /// C3: a fenced broker leads nothing and is in no ISR. The record comes last, so that this holds after any prefix
     /// of the batches.
-    mutating func retire(
+    mutating func deactivate(
         _ broker: NodeID, because reason: ElectionReason,
         with record: (Offset) -> MetadataRecord,
         _ adjust: (TopicPartition, inout PartitionLeaderElection) -> Void = { _, _ in }
@@ -167,7 +167,7 @@ extension MetadataChangeBuilder {
         leaving = nil
         invariant(
             !image.isActive(broker) && image.leaderCount(of: broker) == 0,
-            "broker \(broker) leads after it was retired")
+            "broker \(broker) leads after it was deactivated")
     }
 
     /// Recomputes all partitions of a broker that has become active.

@@ -19,7 +19,7 @@ struct PartitionLeaderElection {
     /// The ISR that the leader proposes; `nil` keeps the current one.
     var proposedISR: [NodeID]?
     /// A replica that may have lost records, and so leaves the ISR and the ELR.
-    var distrusted: NodeID?
+    var ineligible: NodeID?
     /// A replica that restarted with all its records, unless its disk was rolled back.
     var unproven: NodeID?
     /// Replicas that their brokers can't use.
@@ -73,22 +73,22 @@ struct PartitionLeaderElection {
             // C3: a fenced broker is not active, so it leaves the ISR and cannot be elected.
             isActive(replica) && !unusable.contains(replica)
         }
-        var distrusted = distrusted
+        var ineligible = ineligible
         if let corrupt,
             (state.isr + state.eligibleLeaderReplicas).contains(where: {
-                $0 != corrupt && $0 != distrusted && canServe($0)
+                $0 != corrupt && $0 != ineligible && canServe($0)
             })
         {
-            distrusted = corrupt
+            ineligible = corrupt
         }
         let wanted = proposedISR ?? state.isr
         var plan = ReplicaPlan(state, newTarget: newTarget)
-        var isr = plan.replicas.filter { wanted.contains($0) && canServe($0) && $0 != distrusted }
+        var isr = plan.replicas.filter { wanted.contains($0) && canServe($0) && $0 != ineligible }
         let isReassigned = plan.complete(isr: isr)
         isr = plan.replicas.filter(isr.contains)
         var eligible = plan.replicas.filter { replica in
             (state.isr.contains(replica) || state.eligibleLeaderReplicas.contains(replica))
-                && replica != distrusted && !isr.contains(replica)
+                && replica != ineligible && !isr.contains(replica)
         }
         var isAnyRemoved = state.replicas.contains { !plan.replicas.contains($0) }
 

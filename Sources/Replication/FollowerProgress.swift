@@ -7,9 +7,11 @@ struct FollowerProgress: Equatable, Sendable {
     /// The follower's last fetch offset.
     private(set) var position: Offset?
     private(set) var logStartOffset: Offset?
-    /// Everything below counts towards the high watermark and for joining the ISR.
-    private(set) var countedEnd: Offset?
-    /// The last time at which the leader's log end was at or below the follower's current `countedEnd`.
+    /// Like Raft's `matchIndex`, but exclusive: everything below counts towards the high
+    /// watermark and for joining the ISR.
+    private(set) var matchOffset: Offset?
+    /// The last time at which the leader's log end was at or below the follower's current
+    /// `matchOffset`.
     private(set) var caughtUpAt: MonotonicTime?
     /// A past log end; once the follower reaches it, the follower counts as caught up as of that time.
     private var mark: (time: MonotonicTime, end: Offset)?
@@ -30,7 +32,7 @@ struct FollowerProgress: Equatable, Sendable {
     ///
     /// For a caught-up follower this is equivalent to another fetch; for a lagging one it changes nothing.
     mutating func confirm(at time: MonotonicTime, logEnd: Offset) {
-        guard let countedEnd, countedEnd >= logEnd, let caughtUpAt, time > caughtUpAt else {
+        guard let matchOffset, matchOffset >= logEnd, let caughtUpAt, time > caughtUpAt else {
             return
         }
         self.caughtUpAt = time
@@ -38,17 +40,17 @@ struct FollowerProgress: Equatable, Sendable {
     }
 
     mutating func record(
-        brokerEpoch: BrokerEpoch, position: Offset, logStart: Offset?, countedEnd: Offset,
+        brokerEpoch: BrokerEpoch, position: Offset, logStart: Offset?, matchOffset: Offset,
         logEnd: Offset, now: MonotonicTime
     ) {
         self.brokerEpoch = brokerEpoch
         self.position = position
         logStartOffset = logStart
-        self.countedEnd = countedEnd
-        if countedEnd >= logEnd {
+        self.matchOffset = matchOffset
+        if matchOffset >= logEnd {
             caughtUpAt = now
             mark = (now, logEnd)
-        } else if let mark, countedEnd < mark.end {
+        } else if let mark, matchOffset < mark.end {
             // Keep the mark until the follower reaches it. Moving it with each fetch would let a busy leader outrun a
             // follower that is only slightly behind.
         } else {
@@ -58,7 +60,7 @@ struct FollowerProgress: Equatable, Sendable {
     }
 
     func isLagging(logEnd: Offset, maxLag: Duration, now: MonotonicTime) -> Bool {
-        if let countedEnd, countedEnd >= logEnd { return false }
+        if let matchOffset, matchOffset >= logEnd { return false }
         guard let caughtUpAt else { return true }
         return now - caughtUpAt > maxLag
     }
@@ -66,7 +68,7 @@ struct FollowerProgress: Equatable, Sendable {
     static func == (left: FollowerProgress, right: FollowerProgress) -> Bool {
         left.brokerEpoch == right.brokerEpoch && left.position == right.position
             && left.logStartOffset == right.logStartOffset
-            && left.countedEnd == right.countedEnd && left.caughtUpAt == right.caughtUpAt
+            && left.matchOffset == right.matchOffset && left.caughtUpAt == right.caughtUpAt
             && left.mark?.time == right.mark?.time && left.mark?.end == right.mark?.end
     }
 }

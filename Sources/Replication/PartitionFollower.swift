@@ -216,7 +216,7 @@ package struct PartitionFollower: Sendable {
         highWatermark = start
     }
 
-    package mutating func startMoved(to start: Offset) {
+    package mutating func logStartMoved(to start: Offset) {
         logStartOffset = max(logStartOffset, min(start, logEndOffset))
         highWatermark = max(highWatermark, logStartOffset)
     }

@@ -160,7 +160,7 @@ extension PartitionLeader {
 
     /// Whether the replica's current incarnation has all committed records.
     func isComplete(_ replica: NodeID) -> Bool {
-        guard let progress = followers[replica], let end = progress.countedEnd,
+        guard let progress = followers[replica], let end = progress.matchOffset,
             let broker = brokers[replica], broker.isActive, progress.brokerEpoch == broker.epoch
         else { return false }
         // P11: join only at or past both the high watermark and the epoch's start. A new leader's high watermark may be
@@ -176,7 +176,7 @@ extension PartitionLeader {
             guard let progress = followers[replica], let caughtUpAt = progress.caughtUpAt else {
                 continue
             }
-            if let end = progress.countedEnd, end >= logEndOffset { continue }
+            if let end = progress.matchOffset, end >= logEndOffset { continue }
             let overdue =
                 caughtUpAt + configuration.maxReplicaLag + .nanoseconds(1)
             deadline = min(deadline ?? .distantFuture, overdue)

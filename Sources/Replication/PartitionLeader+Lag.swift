@@ -4,7 +4,7 @@ package import Essentials
 extension PartitionLeader {
     package struct FollowerLag: Equatable, Sendable {
         package var follower: NodeID
-        /// The distance from the follower's counted end to the leader's log end offset.
+        /// The distance from the follower's match offset to the leader's log end offset.
         package var records: Int64
         /// The time since it was last caught up; zero if it never was in this leader epoch.
         package var time: Duration
@@ -13,7 +13,7 @@ extension PartitionLeader {
     /// Returns the lag of each follower that is behind.
     package func lags(now: MonotonicTime) -> [FollowerLag] {
         followers.compactMap { id, progress in
-            let end = progress.countedEnd ?? logStartOffset
+            let end = progress.matchOffset ?? logStartOffset
             guard end < logEndOffset else { return nil }
             return FollowerLag(
                 follower: id, records: logEndOffset - end,

@@ -17,10 +17,10 @@ extension PartitionLeader {
         var ends: [Offset] = []
         for member in assignment.isr where member != id {
             // A follower that has not fetched in this epoch may have none of its records.
-            ends.append(followers[member]?.countedEnd ?? Offset(-1))
+            ends.append(followers[member]?.matchOffset ?? Offset(-1))
         }
         ends.sort()
-        return ends.indices.contains(spare) ? min(countedEnd, ends[spare]) : nil
+        return ends.indices.contains(spare) ? min(matchOffset, ends[spare]) : nil
     }
 
     /// Whether this ISR member is among the few that have delayed a write for too long.
@@ -28,7 +28,7 @@ extension PartitionLeader {
         guard replica != id, assignment.isr.contains(replica),
             let end = waitingWrites.overdueEnd
         else { return false }
-        return followers[replica]?.countedEnd.map { $0 < end } ?? true
+        return followers[replica]?.matchOffset.map { $0 < end } ?? true
     }
 
     /// Reports a new high watermark to the probations of the followers outside the ISR.
@@ -36,7 +36,7 @@ extension PartitionLeader {
         guard !probations.isEmpty else { return }
         for replica in assignment.replicas where !assignment.isr.contains(replica) {
             probations[replica]?.committed(
-                to: highWatermark, countedEnd: followers[replica]?.countedEnd ?? 0, now: now)
+                to: highWatermark, matchOffset: followers[replica]?.matchOffset ?? 0, now: now)
         }
     }
 

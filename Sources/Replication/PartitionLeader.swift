@@ -59,7 +59,7 @@ package struct PartitionLeader: Sendable {
     package private(set) var logStartOffset: Offset
     package private(set) var logEndOffset: Offset
     /// The leader's durable end, or its log end offset if `countsDurableOnly` is off.
-    package private(set) var countedEnd: Offset
+    package private(set) var matchOffset: Offset
     /// Never decreases.
     package private(set) var highWatermark: Offset
     /// The end offset of the newest write that waits for its commit.
@@ -105,7 +105,7 @@ package struct PartitionLeader: Sendable {
         self.epochStartOffset = logEndOffset
         self.logStartOffset = logStartOffset
         self.logEndOffset = logEndOffset
-        self.countedEnd = configuration.countsDurableOnly ? durableEnd : logEndOffset
+        self.matchOffset = configuration.countsDurableOnly ? durableEnd : logEndOffset
         self.highWatermark = max(highWatermark, logStartOffset)
         self.followers = [:]
         for replica in assignment.replicas where replica != id {
@@ -139,15 +139,15 @@ package struct PartitionLeader: Sendable {
         }
         logEndOffset = end
         guard !configuration.countsDurableOnly || breaks(.countUnsynced) else { return [] }
-        countedEnd = end
+        matchOffset = end
         return advance(now: now)
     }
 
     /// Reports that the local log is durable up to `end`.
     package mutating func madeDurable(to end: Offset, now: MonotonicTime) -> [Effect] {
         invariant(end <= logEndOffset, "durable \(end) past the log end \(logEndOffset)")
-        guard end > countedEnd else { return [] }
-        countedEnd = end
+        guard end > matchOffset else { return [] }
+        matchOffset = end
         return advance(now: now)
     }
 
@@ -159,7 +159,7 @@ package struct PartitionLeader: Sendable {
     }
 
     /// Reports that retention or DeleteRecords has advanced the log start offset.
-    package mutating func startMoved(to start: Offset) {
+    package mutating func logStartMoved(to start: Offset) {
         // P18: the log start offset never decreases and never passes the high watermark.
         invariant(start <= highWatermark, "log start \(start) past the HW \(highWatermark)")
         logStartOffset = max(logStartOffset, start)
@@ -197,13 +197,13 @@ package struct PartitionLeader: Sendable {
         progress.record(
             brokerEpoch: fetch.brokerEpoch, position: fetch.position,
             logStart: fetch.logStartOffset,
-            countedEnd: configuration.countsDurableOnly && !breaks(.countPositions)
+            matchOffset: configuration.countsDurableOnly && !breaks(.countPositions)
                 ? durableEnd : fetch.position,
             logEnd: logEndOffset, now: now)
         followers[fetch.follower] = progress
-        if let end = progress.countedEnd {
+        if let end = progress.matchOffset {
             probations[fetch.follower]?.recordFetch(
-                countedEnd: end, highWatermark: highWatermark, limit: configuration.maxWriteWait,
+                matchOffset: end, highWatermark: highWatermark, limit: configuration.maxWriteWait,
                 now: now)
         }
         return (.serve, evaluate(now: now))
@@ -282,7 +282,7 @@ package struct PartitionLeader: Sendable {
     ) -> [Effect] {
         self.brokers = brokers
         self.configuration = configuration
-        if !configuration.countsDurableOnly { countedEnd = logEndOffset }
+        if !configuration.countsDurableOnly { matchOffset = logEndOffset }
         return evaluate(now: now)
     }
 
@@ -340,12 +340,13 @@ package struct PartitionLeader: Sendable {
         // P5: the high watermark stops below min ISR. Replicas that left the ISR then stay complete, so the controller
         // may treat them as eligible leaders (P3).
         guard !isBelowMinISR || breaks(.commitBelowMinISR) else { return [] }
-        // P5: the high watermark is the smallest counted end in the maximal ISR, and never decreases. So every replica
-        // that can be elected cleanly has all committed records (P1, P2, P3).
-        var committed = countedEnd
+        // P5: the high watermark is the smallest match offset in the maximal ISR, and
+        // never decreases. So every replica that can be elected cleanly has all committed
+        // records (P1, P2, P3).
+        var committed = matchOffset
         for member in maximalISR where member != id && !breaks(.commitAlone) {
             // A follower that has not fetched in this epoch may have none of its records.
-            guard let end = followers[member]?.countedEnd else { return [] }
+            guard let end = followers[member]?.matchOffset else { return [] }
             committed = min(committed, end)
         }
         guard committed > highWatermark else { return [] }
@@ -365,7 +366,7 @@ package struct PartitionLeader: Sendable {
     package func checkInvariants() {
         invariant(
             logStartOffset <= highWatermark && highWatermark <= logEndOffset
-                && countedEnd <= logEndOffset,
+                && matchOffset <= logEndOffset,
             "start \(logStartOffset), hw \(highWatermark), end \(logEndOffset)")
         invariant(assignment.isr.contains(id), "leader \(id) outside its ISR \(assignment.isr)")
         invariant(

@@ -6,10 +6,10 @@ import Essentials
 /// doubled with each further removal, so that a borderline follower does not flap.
 struct SlowFollowerProbation: Sendable {
     /// The number of recent removals.
-    private var departures = 0
-    private var lastDeparture = MonotonicTime.zero
+    private var removals = 0
+    private var lastRemoval = MonotonicTime.zero
     /// The partition epoch of the last removal, so that a retried proposal counts once.
-    private var departedFrom: PartitionEpoch?
+    private var lastRemovalEpoch: PartitionEpoch?
     private var keepsUpSince: MonotonicTime?
     /// A committed offset that the follower has not reached, and when it was committed.
     private var missing: (end: Offset, since: MonotonicTime)?
@@ -17,39 +17,41 @@ struct SlowFollowerProbation: Sendable {
     /// The longest probation, in multiples of the write wait limit.
     private static let maxMultiplier: Int64 = 64
     /// The time without a removal after which earlier ones are forgotten, in the same unit.
-    private static let memory: Int64 = 4 * maxMultiplier
+    private static let resetMultiplier: Int64 = 4 * maxMultiplier
 
     /// Starts the probation when the leader proposes an ISR without the follower.
     mutating func start(from partitionEpoch: PartitionEpoch, limit: Duration, now: MonotonicTime) {
-        guard departedFrom != partitionEpoch else { return }
-        if (now - lastDeparture).nanoseconds / Self.memory > limit.nanoseconds { departures = 0 }
-        departures += 1
-        departedFrom = partitionEpoch
-        lastDeparture = now
+        guard lastRemovalEpoch != partitionEpoch else { return }
+        if (now - lastRemoval).nanoseconds / Self.resetMultiplier > limit.nanoseconds {
+            removals = 0
+        }
+        removals += 1
+        lastRemovalEpoch = partitionEpoch
+        lastRemoval = now
         keepsUpSince = nil
         missing = nil
     }
 
-    /// Records that the high watermark is now `end`, while the follower is at `countedEnd`.
-    mutating func committed(to end: Offset, countedEnd: Offset, now: MonotonicTime) {
-        if missing == nil, countedEnd < end { missing = (end, now) }
+    /// Records that the high watermark is now `end`, while the follower is at `matchOffset`.
+    mutating func committed(to end: Offset, matchOffset: Offset, now: MonotonicTime) {
+        if missing == nil, matchOffset < end { missing = (end, now) }
     }
 
-    /// Records a fetch that shows the follower at `countedEnd`.
+    /// Records a fetch that shows the follower at `matchOffset`.
     mutating func recordFetch(
-        countedEnd: Offset, highWatermark: Offset, limit: Duration, now: MonotonicTime
+        matchOffset: Offset, highWatermark: Offset, limit: Duration, now: MonotonicTime
     ) {
         if let missing {
             if now - missing.since > limit { keepsUpSince = nil }
-            guard countedEnd >= missing.end else { return }
+            guard matchOffset >= missing.end else { return }
         }
-        missing = countedEnd < highWatermark ? (highWatermark, now) : nil
+        missing = matchOffset < highWatermark ? (highWatermark, now) : nil
         if keepsUpSince == nil { keepsUpSince = now }
     }
 
     /// Returns when the probation ends if the follower continues to keep up.
     func end(limit: Duration) -> MonotonicTime? {
-        let multiplier = min(1 << Int64(min(max(departures - 1, 0), 30)), Self.maxMultiplier)
+        let multiplier = min(1 << Int64(min(max(removals - 1, 0), 30)), Self.maxMultiplier)
         return keepsUpSince.map { $0 + limit * Int(multiplier) }
     }
 }

@@ -32,20 +32,20 @@ struct LogStartTests {
     func logStartUpdate() {
         var leader = leader()
         #expect(!leader.hasUpdate(for: fetch(by: 2, start: 0)))
-        leader.startMoved(to: 6)
+        leader.logStartMoved(to: 6)
         #expect(leader.hasUpdate(for: fetch(by: 2, start: 0)))
         #expect(leader.hasUpdate(for: fetch(by: 2, start: 5)))
         #expect(!leader.hasUpdate(for: fetch(by: 2, start: 6)))
         #expect(!leader.hasUpdate(for: fetch(by: 2, start: 8)))
         #expect(!leader.hasUpdate(for: fetch(by: 2, start: nil)))
-        leader.startMoved(to: 3)
+        leader.logStartMoved(to: 3)
         #expect(leader.logStartOffset == 6)
     }
 
     @Test("The low watermark is known once all ISR members have reported their log start")
     func least() {
         var leader = leader()
-        leader.startMoved(to: 6)
+        leader.logStartMoved(to: 6)
         let epochEnd: (LeaderEpoch) -> EpochEnd = { EpochEnd(epoch: $0, endOffset: 10) }
         #expect(leader.lowWatermark == 0)
         _ = leader.fetched(fetch(by: 2, start: 6), epochEnd: epochEnd, now: .zero)
@@ -60,7 +60,7 @@ struct LogStartTests {
         "The low watermark includes proposed ISR members and the ELR")
     func lowWatermarkIncludesProposedMembersAndTheELR() {
         var leader = leader(isr: [1, 2], eligible: [])
-        leader.startMoved(to: 6)
+        leader.logStartMoved(to: 6)
         let epochEnd: (LeaderEpoch) -> EpochEnd = { EpochEnd(epoch: $0, endOffset: 10) }
         _ = leader.fetched(fetch(by: 2, start: 6), epochEnd: epochEnd, now: .zero)
         #expect(leader.lowWatermark == 6)
@@ -70,7 +70,7 @@ struct LogStartTests {
         #expect(effects.contains { if case .propose = $0 { true } else { false } })
         #expect(leader.lowWatermark == 0)
         var alone = self.leader(isr: [1], eligible: [2])
-        alone.startMoved(to: 6)
+        alone.logStartMoved(to: 6)
         #expect(alone.lowWatermark == 0)
     }
 
@@ -79,11 +79,11 @@ struct LogStartTests {
         var follower = PartitionFollower(
             leader: 1, leaderEpoch: 5, logStartOffset: 2, logEndOffset: 10, durableEnd: 10,
             lastEpoch: 5, highWatermark: 8)
-        follower.startMoved(to: 6)
+        follower.logStartMoved(to: 6)
         #expect(follower.logStartOffset == 6 && follower.position.logStartOffset == 6)
-        follower.startMoved(to: 4)
+        follower.logStartMoved(to: 4)
         #expect(follower.logStartOffset == 6)
-        follower.startMoved(to: 99)
+        follower.logStartMoved(to: 99)
         #expect(follower.logStartOffset == 10 && follower.highWatermark == 10)
         follower.checkInvariants()
     }

@@ -34,7 +34,7 @@ struct SimulationTests {
         let first = (0..<200 as Range<UInt64>).first { seed in
             guard let simulation = try? PartitionSimulation(seed: seed) else { return false }
             try? simulation.run()
-            return simulation.departures > 0
+            return simulation.earlyISRRemovals > 0
         }
         #expect(first != nil)
     }

@@ -5,11 +5,11 @@ import Testing
 /// P24, for follower 2 of a leader whose log ends at 100.
 @Suite struct PurgeGuardTests {
     private struct Leader {
-        var purges = TombstonePurgeGuard()
+        var purgeGuard = TombstonePurgeGuard()
         var now = MonotonicTime.zero
         var brokers: [NodeID: BrokerStatus] = [2: BrokerStatus(epoch: 1, isActive: true)]
 
-        var limit: Offset { purges.limit(brokers: brokers, now: now) }
+        var limit: Offset { purgeGuard.limit(brokers: brokers, now: now) }
 
         /// Whether a fetch is served with the next ten offsets, which contain a purge.
         mutating func serves(
@@ -19,8 +19,8 @@ import Testing
                 follower: 2, brokerEpoch: brokerEpoch, leaderEpoch: 0, position: position,
                 lastFetchedEpoch: position == 0 ? .none : 0, durableEnd: position,
                 logStartOffset: 0, highWatermark: highWatermark)
-            purges.fetched(fetch, purgeableEnd: 100, now: now)
-            return purges.admit(2, upTo: position + 10) { true }
+            purgeGuard.fetched(fetch, purgeableEnd: 100, now: now)
+            return purgeGuard.admit(2, upTo: position + 10) { true }
         }
 
         mutating func serves(_ positions: [Offset]) -> [Bool] { positions.map { serves($0) } }
@@ -45,9 +45,9 @@ import Testing
     @Test func aPurgeAboveACopyEndsIt() {
         var leader = Leader()
         _ = leader.serves([0, 10])
-        leader.purges.purged(below: 10)
+        leader.purgeGuard.purged(below: 10)
         #expect(leader.serves([20]) == [true])
-        leader.purges.purged(below: 21)
+        leader.purgeGuard.purged(below: 21)
         #expect(leader.serves([30]) == [false])
     }
 

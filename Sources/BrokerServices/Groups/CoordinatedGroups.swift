@@ -17,7 +17,7 @@ package final class CoordinatedGroups: CoordinatedState {
     package let log: CoordinatorLog
     private(set) var coordinator: GroupCoordinator
     /// Verifies the transactions that commit offsets.
-    let admission = TransactionVerificationQueue()
+    let verificationQueue = TransactionVerificationQueue()
     private let environment: CoordinatorEnvironment
     private let calls = CoordinatorCalls<GroupResponse>()
     private var streams: [MemberStream: MemberListener] = [:]

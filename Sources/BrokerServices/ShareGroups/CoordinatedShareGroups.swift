@@ -137,7 +137,7 @@ package final class CoordinatedShareGroups: CoordinatedState {
     private func updateLimits() {
         let image = image
         let level = image.features[MetadataFeatures.metadataVersion] ?? 0
-        let hasCapacity = registry.account(
+        let hasCapacity = registry.recordUnfinished(
             coordinator.unfinishedCount, of: ObjectIdentifier(self), image: image)
         coordinator.allow(pages: level >= MetadataFeatures.shareGroupPages, growth: hasCapacity)
     }

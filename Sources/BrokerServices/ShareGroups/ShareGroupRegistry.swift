@@ -16,7 +16,7 @@ package final class ShareGroupRegistry: Sendable {
     }
 
     private let environment: CoordinatorEnvironment
-    private let names: MetricLabelLimiter
+    private let labelLimiter: MetricLabelLimiter
     // Each coordinator writes from its own event loop.
     private let state = Mutex(State())
 
@@ -25,11 +25,13 @@ package final class ShareGroupRegistry: Sendable {
 
     init(_ environment: CoordinatorEnvironment) {
         self.environment = environment
-        names = MetricLabelLimiter(limit: environment.node.maxMeasuredTopics)
+        labelLimiter = MetricLabelLimiter(limit: environment.node.maxTopicsWithMetrics)
     }
 
     /// Records a coordinator's count of unfinished records, and returns whether the broker is below its limit.
-    func account(_ count: Int, of coordinator: ObjectIdentifier, image: MetadataImage) -> Bool {
+    func recordUnfinished(_ count: Int, of coordinator: ObjectIdentifier, image: MetadataImage)
+        -> Bool
+    {
         let total = state.withLock { state in
             let old = state.counts.updateValue(count, forKey: coordinator) ?? 0
             state.total += count - old
@@ -77,11 +79,11 @@ package final class ShareGroupRegistry: Sendable {
             let count = statuses.count { $0.blocked.contains { $0.reason == reason } }
             samples.add(NodeMetrics.blockedShareGroups, count, [("reason", reason.rawValue)])
         }
-        // Keyed by label values, because the groups beyond the limit of `names` are summed.
+        // Keyed by label values, because the groups beyond the limit of `labelLimiter` are summed.
         var counts: [[String]: ShareGroupStatus.Counts] = [:]
         var blocked: [[String]: Int] = [:]
         for status in statuses {
-            let group = names.label(of: status.group)
+            let group = labelLimiter.label(of: status.group)
             for (topic, count) in status.counts {
                 counts[[group, topic], default: .init()].unfinished += count.unfinished
                 counts[[group, topic], default: .init()].delayed += count.delayed

@@ -58,7 +58,7 @@ package struct MarkerRoute: Sendable {
             groups.serve(group, call) { groups throws(Failure) in
                 let producerID = marker.decision.producer.id
                 guard
-                    groups.admission.cache.end(
+                    groups.verificationQueue.cache.end(
                         producerID: producerID, in: marker.participant, number: marker.number)
                 else { return call.succeed(()) }
                 try groups.perform(call.converting { _ in }) {

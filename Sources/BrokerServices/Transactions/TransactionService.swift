@@ -238,7 +238,7 @@ package final class TransactionService: Sendable {
         groups.serve(request.group, call) { [self] groups throws(Failure) in
             try checkGroupName(request.group)
             let log = groups.log
-            groups.admission.admit(entry) { completion in
+            groups.verificationQueue.admit(entry) { completion in
                 self.addOrVerifyParticipant(
                     entry, adds: adds,
                     ServiceCall(node: self, on: log.replica.eventLoop, completion))

@@ -200,10 +200,11 @@ final class BrokerComponents: @unchecked Sendable {
         ProbeHandler.register(
             clusterID: properties.clusterID, local: configuration.nodeID,
             epoch: { [lifecycle] in lifecycle.epoch }, in: &router)
-        let spread = MetadataPropagation(
+        let propagation = MetadataPropagation(
             local: configuration.nodeID, metadata: services.cluster.metadata, peers: peers,
             forwarder: forwarder)
-        AccessHandler.register(security, cluster: services.cluster, spread: spread, in: &router)
+        AccessHandler.register(
+            security, cluster: services.cluster, propagation: propagation, in: &router)
         HealthHandler(
             node: node, peers: peers, forwarder: forwarder,
             maxSilence: configuration.quorumFetchTimeout
@@ -219,7 +220,7 @@ final class BrokerComponents: @unchecked Sendable {
             in: security.authorizer.audit.file,
             authenticatesNodes: security.authenticator.authenticatesNodes)
         router.rejectCrossOriginRequests(by: OriginPolicy(configuration))
-        let routes = KafkaRoutes(services, spread: spread, configuration: configuration)
+        let routes = KafkaRoutes(services, propagation: propagation, configuration: configuration)
         let http = RPCHandler(
             router, limits: RPCLimits(configuration), log: metricsCollector.callLog,
             authenticator: security.authenticator,
@@ -239,7 +240,7 @@ final class BrokerComponents: @unchecked Sendable {
             replicas: replicas, load: load,
             groups: GroupLags(
                 groups, partitions: services.partitions, on: replicas.shards[0].eventLoop,
-                maxGroups: configuration.maxMeasuredTopics),
+                maxGroups: configuration.maxTopicsWithMetrics),
             shareGroups: coordinators.shareGroupRegistry,
             controller: services.metadata.controller)
     }

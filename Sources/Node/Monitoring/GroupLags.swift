@@ -31,7 +31,7 @@ final class GroupLags: Sendable {
     private let groups: GroupService
     private let partitions: PartitionService
     private let eventLoop: any EventLoop
-    private let names: MetricLabelLimiter
+    private let labelLimiter: MetricLabelLimiter
     // A lock, because scrapes may be concurrent.
     private let state = Mutex(State())
 
@@ -47,7 +47,7 @@ final class GroupLags: Sendable {
         self.groups = groups
         self.partitions = partitions
         self.eventLoop = eventLoop
-        names = MetricLabelLimiter(limit: maxGroups)
+        labelLimiter = MetricLabelLimiter(limit: maxGroups)
     }
 
     func current() async -> [Subject: Lag] {
@@ -80,7 +80,7 @@ final class GroupLags: Sendable {
             for (item, result) in zip(some, results) {
                 guard case .success(let lag?) = result else { continue }
                 let subject = Subject(
-                    group: names.label(of: item.group), topic: item.position.name.topic)
+                    group: labelLimiter.label(of: item.group), topic: item.position.name.topic)
                 let sum = lags[subject] ?? Lag()
                 lags[subject] = Lag(
                     records: sum.records + lag.records, time: max(sum.time, lag.time))

@@ -74,7 +74,8 @@ extension ReplicaShard {
                 metrics.lastStableOffsetLag = max(metrics.lastStableOffsetLag, unstable)
                 let size = replica.log?.byteCount ?? 0
                 if size > 0 {
-                    metrics.topicSizes[traffics.names.label(of: replica.topic), default: 0] += size
+                    metrics.topicSizes[
+                        traffics.labelLimiter.label(of: replica.topic), default: 0] += size
                 }
             } else if replica.follower != nil {
                 metrics.following += 1

@@ -316,7 +316,7 @@ package nonisolated struct WireAlterPartitionResponse: Sendable {
 /// Reports at most 10,000 replicas, each of which is accepted or rejected independently. The broker retries until it
 /// gets a response. All errors except NOT_CONTROLLER are final.
 ///
-/// What was reported holds until the broker reports otherwise or registers anew. Whenever the metadata
+/// What was reported holds until the broker reports otherwise or registers again. Whenever the metadata
 /// contradict what it knows, a broker reports once more:
 /// - a replica that can't be used is not among the partition's offline replicas, or leads, or is in the ISR;
 /// - a corrupt one is still in the ELR while another replica leads. It is kept there for as long as no other

@@ -105,7 +105,7 @@ package final class ReplicaManager: @unchecked Sendable {
             logger: logger)
         recoveryProgress = RecoveryProgress(logger: logger)
         pools = BrokerPools(options)
-        let measuredTopics = MetricLabelLimiter(limit: options.node.maxMeasuredTopics)
+        let measuredTopics = MetricLabelLimiter(limit: options.node.maxTopicsWithMetrics)
         shards = eventLoops.map {
             ReplicaShard(
                 eventLoop: $0, maxReplicaLag: options.node.maxReplicaLag,
@@ -220,7 +220,7 @@ package final class ReplicaManager: @unchecked Sendable {
         dispositions.image = image
         for name in delta.removedTopics.values {
             for shard in shards { shard.traffics.forget(name) }
-            shards.first?.traffics.names.forget(name)
+            shards.first?.traffics.labelLimiter.forget(name)
         }
         for topic in delta.deletedTopics where !image.deletedTopics.contains(topic) {
             dispositions.deletedTopics.insert(topic)

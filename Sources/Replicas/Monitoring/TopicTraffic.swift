@@ -50,16 +50,16 @@ package final class TopicTraffic: Sendable {
 
 /// The traffic of all topics on one event loop.
 package final class TopicTrafficRegistry: Sendable {
-    package let names: MetricLabelLimiter
+    package let labelLimiter: MetricLabelLimiter
     // A lock, because scrapes run on another thread; a replica takes it only on first use.
     private let topics = Mutex<[String: TopicTraffic]>([:])
 
-    init(_ names: MetricLabelLimiter) {
-        self.names = names
+    init(_ labelLimiter: MetricLabelLimiter) {
+        self.labelLimiter = labelLimiter
     }
 
     func traffic(of topic: String) -> TopicTraffic {
-        let label = names.label(of: topic)
+        let label = labelLimiter.label(of: topic)
         return topics.withLock { topics in
             if let known = topics[label] { return known }
             let new = TopicTraffic()

@@ -163,8 +163,8 @@ extension Replica {
     /// Restarts a listener's feed, as if this broker had just become the leader.
     package func restartFeed(_ listener: any PartitionListener) {
         guard let leader else { return }
-        for feed in leader.feeds where feed.delivers(to: listener) { feed.end() }
-        leader.feeds.removeAll { $0.delivers(to: listener) }
+        for feed in leader.listenerFeeds where feed.delivers(to: listener) { feed.end() }
+        leader.listenerFeeds.removeAll { $0.delivers(to: listener) }
         startFeeds()
     }
 
@@ -173,11 +173,13 @@ extension Replica {
         for listener in listeners {
             // An earlier listener may have ended the epoch.
             guard let log, let leader else { return }
-            guard !leader.feeds.contains(where: { $0.delivers(to: listener) }) else { continue }
+            guard !leader.listenerFeeds.contains(where: { $0.delivers(to: listener) }) else {
+                continue
+            }
             let feed = PartitionFeed(
                 of: self, to: listener, epoch: leader.leaderEpoch, log: log)
             // Register the feed first, so that it ends with the epoch whatever the listener does.
-            leader.feeds.append(feed)
+            leader.listenerFeeds.append(feed)
             feed.start()
         }
     }

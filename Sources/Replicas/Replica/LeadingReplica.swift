@@ -22,16 +22,16 @@ package final class LeadingReplica: @unchecked Sendable {
     var lastServedOffsets: [NodeID: Offset] = [:]
     /// The followers' latest fetch state.
     private var followers: [FollowedPartition] = []
-    var purges = TombstonePurgeGuard()
+    var purgeGuard = TombstonePurgeGuard()
     /// The disk reads for followers, at most one each.
     var followerReads: [NodeID: FollowerRead] = [:]
 
     /// The DeleteRecords requests that are applied here, but perhaps not yet on every in-sync replica.
     var deletions: [PendingDeletion] = []
-    /// The feeds of the partition's listeners in this broker.
-    var feeds: [PartitionFeed] = []
+    /// The readers that deliver committed records to each `PartitionListener` in this broker.
+    var listenerFeeds: [PartitionFeed] = []
     /// The transactions that may write; lazy because most partitions never see one.
-    private(set) lazy var admission = TransactionVerificationQueue()
+    private(set) lazy var verificationQueue = TransactionVerificationQueue()
 
     init(_ core: PartitionLeader) {
         self.core = core
@@ -54,7 +54,7 @@ package final class LeadingReplica: @unchecked Sendable {
         body(&core)
     }
 
-    func startMoved(to start: Offset) { core.startMoved(to: start) }
+    func logStartMoved(to start: Offset) { core.logStartMoved(to: start) }
 
     // MARK: Pending writes
 
@@ -73,7 +73,7 @@ package final class LeadingReplica: @unchecked Sendable {
             awaitingReplicas.removeFirst()
             write.completion(.success(write.outcome))
         }
-        while let write = awaitingDisk.first, write.end <= core.countedEnd {
+        while let write = awaitingDisk.first, write.end <= core.matchOffset {
             awaitingDisk.removeFirst()
             write.completion(.success(write.outcome))
         }

@@ -38,14 +38,14 @@ extension Replica {
             committedEnd: highWatermark)
         return CompactionCandidate(
             replica: self, snapshot: snapshot, policy: policy,
-            purgeLimit: leader?.purges.limit(brokers: shard.brokers, now: shard.now) ?? .max)
+            purgeLimit: leader?.purgeGuard.limit(brokers: shard.brokers, now: shard.now) ?? .max)
     }
 
     /// Swaps a compacted segment into the log; returns `nil` if the segment is obsolete.
     func install(_ segment: CompactedSegment) -> RetiredSegments? {
         eventLoop.preconditionInEventLoop()
         guard let log else { return nil }
-        if let end = segment.purgedEnd { leader?.purges.purged(below: end) }
+        if let end = segment.purgedEnd { leader?.purgeGuard.purged(below: end) }
         do throws(LogError) {
             return try log.install(segment)
         } catch {

@@ -136,7 +136,7 @@ extension Replica {
         case .none:
             write.completion(.success(write.outcome))
         case .leader:
-            if write.end <= leading.core.countedEnd {
+            if write.end <= leading.core.matchOffset {
                 write.completion(.success(write.outcome))
             } else {
                 wait(write, in: \.awaitingDisk)

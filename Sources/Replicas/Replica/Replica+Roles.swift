@@ -109,7 +109,7 @@ extension Replica {
             updateLeaderCore()
             if assignment != before { apply(assignment) }
             madeDurable(to: durableEnd)
-            for feed in leader.feeds { feed.wake() }
+            for feed in leader.listenerFeeds { feed.wake() }
             startFeeds()
         case .following:
             madeDurable(to: durableEnd)
@@ -127,7 +127,7 @@ extension Replica {
         switch role {
         case .idle, .aheadOfMetadata: break
         case .leading(let leader):
-            for feed in leader.feeds { feed.end() }
+            for feed in leader.listenerFeeds { feed.end() }
             // P16: these writes are appended, so their outcome is unknown.
             failWrites(of: leader, leaderLost(), alsoAwaitingDisk: true)
             wakeReaders(below: nil)
@@ -217,7 +217,7 @@ extension Replica {
                 // P15: acks=all writes are acknowledged only below the high watermark.
                 leader.confirmWrites(below: end)
                 wakeReaders(below: end)
-                for feed in leader.feeds { feed.wake() }
+                for feed in leader.listenerFeeds { feed.wake() }
                 leader.notifyHighWatermark()
             case .fellBelowMinISR:
                 failWrites(

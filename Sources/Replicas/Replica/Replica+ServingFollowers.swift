@@ -63,7 +63,7 @@ extension Replica {
         if !leader.deletions.isEmpty { retention.confirmDeletions() }
         switch decision {
         case .serve:
-            leader.purges.fetched(fetch, purgeableEnd: leader.purgeableEnd, now: shard.now)
+            leader.purgeGuard.fetched(fetch, purgeableEnd: leader.purgeableEnd, now: shard.now)
             return nil
         case .diverging(let end):
             var response = FollowerResponse.failure(id, fetch, .offsetOutOfRange)
@@ -140,7 +140,7 @@ extension Replica {
         guard fetch.position < leader.purgeableEnd, fetch.highWatermark >= 0,
             !BrokenRule.servePastPurge.isBroken
         else { return true }
-        return leader.purges.admit(fetch.follower, upTo: batches.end) {
+        return leader.purgeGuard.admit(fetch.follower, upTo: batches.end) {
             var index = batches.bytes.readerIndex
             while index < batches.bytes.writerIndex,
                 let header = try? RecordBatchHeader(batches.bytes, at: index)

@@ -16,7 +16,7 @@ extension Replica {
                     subject: StallDetector.Subject(partition: name, kind: kind), offset: offset,
                     limit: timeout + Self.stallMargin))
         }
-        if let position = leader.feeds.compactMap(\.loadingPosition).min() {
+        if let position = leader.listenerFeeds.compactMap(\.loadingPosition).min() {
             add(.coordinatorLoad, at: position, after: .zero)
         }
         // Below min ISR the high watermark is not meant to advance, and the controller reports the partition.

@@ -52,7 +52,7 @@ extension Replica {
         guard let leader else { return next(unavailable()) }
         let entry = TransactionVerificationCache.Entry(
             transactionalID: transactionalID, producer: producer, participant: .partition(id))
-        leader.admission.admit(entry) { [self] completion in
+        leader.verificationQueue.admit(entry) { [self] completion in
             queryCoordinator(entry, ServiceCall(node: self, on: eventLoop, completion))
         } then: { [self] result in
             guard case .failure(let error) = result else { return next(nil) }
@@ -113,7 +113,7 @@ extension Replica {
                 transactionalID: transactionalID,
                 producer: ProducerEpoch(id: header.producerID, epoch: header.producerEpoch),
                 participant: .partition(id))
-            guard leader.admission.cache.number(of: entry) != nil else {
+            guard leader.verificationQueue.cache.number(of: entry) != nil else {
                 throw Failure(
                     .notEnoughReplicas,
                     "nothing was written to \(name): the transaction has just ended, or has to be confirmed again"
@@ -195,7 +195,7 @@ extension Replica {
         let producer = marker.decision.producer
         // T8: a marker ends only the transaction that it was sent for, which the gate knows by number.
         guard
-            leader.admission.cache.end(
+            leader.verificationQueue.cache.end(
                 producerID: producer.id, in: marker.participant, number: marker.number)
         else { return }
         do throws(LogError) {

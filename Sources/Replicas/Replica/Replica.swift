@@ -83,8 +83,8 @@ package final class Replica: @unchecked Sendable {
     /// Applies a new log start offset, which P18 keeps at or below the high watermark.
     func logStartAdvanced(to start: Offset) {
         savedHighWatermark = max(savedHighWatermark, start)
-        leader?.startMoved(to: start)
-        follower?.core.startMoved(to: start)
+        leader?.logStartMoved(to: start)
+        follower?.core.logStartMoved(to: start)
     }
 
     /// Returns the log's checkpoint if it has changed since the last call.

@@ -212,11 +212,13 @@ struct CompactionWriter {
 
     private mutating func openFile() throws(LogError) -> any File {
         if let file { return file }
-        let (path, permit) = (path, snapshot.permit)
+        let (path, swapGeneration) = (path, snapshot.swapGeneration)
         // Under the folder's lock, because the path may belong to another log by now.
         let file = try io { () throws(FileError) in
             try snapshot.files.withState { state, fileSystem throws(FileError) -> (any File)? in
-                guard state.path != nil, snapshot.files.permit == permit, state.swap == nil else {
+                guard state.path != nil, snapshot.files.swapGeneration == swapGeneration,
+                    state.swap == nil
+                else {
                     return nil
                 }
                 return try fileSystem.open(path, .create)

@@ -49,8 +49,8 @@ package struct CompactionSnapshot: Sendable {
     let store: (any LogCheckpointStore)?
     /// The producers that the log has state for.
     let producers: Set<Int64>
-    /// The `LogFolder` permit required to replace segments.
-    let permit: UInt64
+    /// The `LogFolder.swapGeneration` that must still be current to replace segments.
+    let swapGeneration: UInt64
 
     package var folder: String { String(directory.split(separator: "/").last ?? "") }
 }

@@ -34,7 +34,7 @@ extension Log {
             committedEnd: committedEnd, generation: generation, epochs: epochs,
             config: config, directory: directory, fileSystem: fileSystem, files: files,
             health: health, store: store, producers: Set(producers.states.producers.keys),
-            permit: files.permit)
+            swapGeneration: files.swapGeneration)
     }
 
     /// Everything below was compacted.

@@ -101,7 +101,7 @@ package struct LogCompaction: ~Copyable {
         try snapshot.health.watch { () throws(FileError) in try snapshot.files.finalizeSwap() }
         // Only one swap may be in progress.
         try snapshot.health.watch { () throws(FileError) in
-            try snapshot.files.endFailedSwap(permit: snapshot.permit)
+            try snapshot.files.endFailedSwap(swapGeneration: snapshot.swapGeneration)
         }
         let first = snapshot.firstDirty
         var isFirst = true
@@ -223,7 +223,8 @@ package struct LogCompaction: ~Copyable {
                 isCommitting = true
                 let isCommitted = try snapshot.health.watch { () throws(FileError) in
                     try snapshot.files.commitSwap(
-                        segment.name, end: segment.endOffset, permit: snapshot.permit)
+                        segment.name, end: segment.endOffset,
+                        swapGeneration: snapshot.swapGeneration)
                 }
                 isCommitting = false
                 guard isCommitted else { throw .closed }

@@ -24,13 +24,16 @@ extension LogFolder {
         var isInstalled: Bool
     }
 
-    /// Step 2: commits the swap; returns false if `permit` was withdrawn.
+    /// Step 2: commits the swap; returns false if `swapGeneration` is stale.
     ///
     /// If this throws, the marker may or may not exist. The new file then belongs to the swap, which this call or a
     /// later one cancels, or the next start completes.
-    func commitSwap(_ first: SegmentName, end: Offset, permit: UInt64) throws(FileError) -> Bool {
+    func commitSwap(_ first: SegmentName, end: Offset, swapGeneration: UInt64) throws(FileError)
+        -> Bool
+    {
         try withState { state, fileSystem throws(FileError) in
-            guard let path = state.path, self.permit == permit, state.swap == nil else {
+            guard let path = state.path, self.swapGeneration == swapGeneration, state.swap == nil
+            else {
                 return false
             }
             // From here on only the swap may remove the new file, because the marker must not exist without it.
@@ -77,20 +80,22 @@ extension LogFolder {
         }
     }
 
-    /// Concludes a swap that failed earlier, before another is prepared with `permit`.
-    func endFailedSwap(permit: UInt64) throws(FileError) {
-        let isLeft = try withState { state, _ in self.permit == permit && state.swap != nil }
-        if isLeft { try finalizeSwap() }
+    /// Concludes a swap that failed earlier, before another is prepared with `swapGeneration`.
+    func endFailedSwap(swapGeneration: UInt64) throws(FileError) {
+        let isUnfinished = try withState { state, _ in
+            self.swapGeneration == swapGeneration && state.swap != nil
+        }
+        if isUnfinished { try finalizeSwap() }
     }
 
-    /// Completes or cancels any swap, and withdraws the permit of a compaction in progress.
+    /// Completes or cancels any swap, and invalidates one that a compaction is preparing.
     func resolveSwap() throws(FileError) {
-        if withdrawPermit() { try finalizeSwap() }
+        if advanceSwapGeneration() { try finalizeSwap() }
     }
 
-    /// Withdraws the permit, and leaves everything else to the next start.
+    /// Invalidates a swap that is being prepared, and leaves everything else to the next start.
     func cancelSwaps() {
-        withdrawPermit()
+        advanceSwapGeneration()
     }
 
     private static func endSwap(

@@ -10,7 +10,7 @@ final class LogFolder: Sendable {
     /// The version of the durable epoch file; changed under the lock.
     private let newestEpochs = Atomic<UInt64>(0)
     /// Incremented under the lock to invalidate a swap that is being prepared.
-    private let newestPermit = Atomic<UInt64>(0)
+    private let currentSwapGeneration = Atomic<UInt64>(0)
     /// Segments dropped from the log whose files are not renamed yet.
     private let retired = Mutex<[SegmentName]>([])
 
@@ -52,13 +52,13 @@ final class LogFolder: Sendable {
         try state.withLockIfAvailable { state throws(FileError) in try body(&state, fileSystem) }
     }
 
-    var permit: UInt64 { newestPermit.load(ordering: .acquiring) }
+    var swapGeneration: UInt64 { currentSwapGeneration.load(ordering: .acquiring) }
 
     /// Invalidates any swap being prepared, and returns whether a committed one is in progress.
     @discardableResult
-    func withdrawPermit() -> Bool {
+    func advanceSwapGeneration() -> Bool {
         state.withLock { state in
-            newestPermit.add(1, ordering: .releasing)
+            currentSwapGeneration.add(1, ordering: .releasing)
             return state.swap != nil
         }
     }

@@ -78,7 +78,7 @@ extension PartitionSimulation {
                 if configuration.maxReplicaLag > .seconds(3_000),
                     proposal.isr.count < leader.assignment.isr.count
                 {
-                    departures += 1
+                    earlyISRRemovals += 1
                 }
                 propose(proposal, from: id, incarnation: replica.incarnation)
             }

@@ -126,7 +126,7 @@ final class PartitionSimulation {
     /// The number of fetches sent.
     var fetchCount = 0
     /// The number of ISR removals before the lag time had expired.
-    var departures = 0
+    var earlyISRRemovals = 0
     private var checkedElection = LeaderEpoch.none
 
     /// - Parameter isReassigned: whether the partition is reassigned repeatedly.
