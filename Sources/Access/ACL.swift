@@ -57,8 +57,8 @@ package struct ACL: Hashable, Sendable {
         return groups.contains(nil) ? nil : groups
     }
 
-    func covers(_ wanted: AccessOperation) -> Bool {
-        operation == .all || operation == wanted || !denies && operation.implies(wanted)
+    func covers(_ requested: AccessOperation) -> Bool {
+        operation == .all || operation == requested || !denies && operation.implies(requested)
     }
 
     /// The arguments of `millrace acl add` and `millrace acl delete` for this ACL.
@@ -90,9 +90,9 @@ package struct ACL: Hashable, Sendable {
 }
 
 extension ACL: Comparable {
-    package static func < (left: ACL, right: ACL) -> Bool { left.order < right.order }
+    package static func < (left: ACL, right: ACL) -> Bool { left.sortKey < right.sortKey }
 
-    private var order: (BytewiseString, Int8, String, Int8, String, Int) {
+    private var sortKey: (BytewiseString, Int8, String, Int8, String, Int) {
         (
             _principal, scope.resource.kind.rawValue, scope.resource.name, operation.rawValue, host,
             (scope.isPrefix ? 2 : 0) + (denies ? 1 : 0)

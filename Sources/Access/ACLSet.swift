@@ -25,7 +25,7 @@ package struct ACLSet: Equatable, Sendable {
     /// How many ACLs have a prefix of each length, in characters.
     private var prefixLengths: [Int: Int] = [:]
     /// How many ACLs let each principal write to some topic.
-    private var writers = UserMap<Int>()
+    private var topicWriteACLCounts = UserMap<Int>()
     package private(set) var count = 0
 
     /// Every ACL, sorted.
@@ -43,12 +43,12 @@ package struct ACLSet: Equatable, Sendable {
         count += step
         if rule.scope.isPrefix { change(&prefixLengths[rule.scope.resource.name.count]) }
         if !rule.denies, rule.scope.resource.kind == .topic, rule.covers(.write) {
-            change(&writers[rule.principal])
+            change(&topicWriteACLCounts[rule.principal])
         }
     }
 
     /// Returns the stored ACL that differs from `rule` only by a canonically equivalent principal.
-    func otherSpelling(of rule: ACL) -> ACL? {
+    func canonicalEquivalent(of rule: ACL) -> ACL? {
         rules[rule.scope]?[rule.principal]?.first { stored in
             var respelled = rule
             respelled.principal = stored.principal
@@ -58,13 +58,13 @@ package struct ACLSet: Equatable, Sendable {
 
     /// Finds the deciding ACL; a deny takes precedence over any allow.
     ///
-    /// - Parameter wanted: one resource, or a prefix. An ACL must cover all of it to count.
+    /// - Parameter requested: one resource, or a prefix. An ACL must cover all of it to count.
     package func find(
-        _ operation: AccessOperation, _ wanted: ACL.Scope, for principals: [String],
+        _ operation: AccessOperation, _ requested: ACL.Scope, for principals: [String],
         host: @autoclosure () -> String
     ) -> Match {
-        let (kind, name) = (wanted.resource.kind, wanted.resource.name)
-        var scopes = [wanted, ACL.Scope(AccessResource(kind, "*"))]
+        let (kind, name) = (requested.resource.kind, requested.resource.name)
+        var scopes = [requested, ACL.Scope(AccessResource(kind, "*"))]
         // Topics and groups are looked up by canonical equivalence, so prefixes are matched by characters, not bytes:
         // the Kelvin sign is a K.
         let start =
@@ -106,6 +106,6 @@ package struct ACLSet: Equatable, Sendable {
 
     /// Whether an ACL lets one of the principals write to some topic (KIP-679).
     package func allowsAnyWrite(_ principals: [String]) -> Bool {
-        principals.contains { writers[$0] != nil }
+        principals.contains { topicWriteACLCounts[$0] != nil }
     }
 }

@@ -79,7 +79,7 @@ package enum AccessChange: Equatable, Sendable {
 
     private static func check(user: String) throws(Failure) {
         try check(user, "a user's name")
-        guard Principal(name: user).isOrdinary else {
+        guard Principal(name: user).isValidUserName else {
             throw Failure(.invalidRequest, "'\(user)' is a reserved user name; choose another name")
         }
     }

@@ -39,11 +39,11 @@ package struct AccessImage: Equatable, Sendable {
             let sorted = Set(names.map(BytewiseString.init)).sorted().map(\.wrappedValue)
             roles[user] = sorted.isEmpty ? nil : sorted
         case .quota(let key, let limit):
-            var limits = quotas[key.of("")] ?? UserMap()
+            var limits = quotas[key.withUser("")] ?? UserMap()
             quotaCount -= limits.count
             limits[key.user] = limit
             quotaCount += limits.count
-            quotas[key.of("")] = limits.isEmpty ? nil : limits
+            quotas[key.withUser("")] = limits.isEmpty ? nil : limits
             guard let address = IPAddress(key.ip) else { break }
             var spellings = addressSpellings[address] ?? []
             if limit == nil { spellings.remove(key.ip) } else { spellings.insert(key.ip) }
@@ -58,10 +58,10 @@ package struct AccessImage: Equatable, Sendable {
     /// They applied it to the entry that was stored first. Records below metadata level 7 keep that meaning, so that a
     /// replay agrees with those releases' snapshots and does not bring back a deleted user or ACL (X9).
     /// - Returns: `nil` if the change means the same under bytewise comparison.
-    package func legacyMeaning(of change: AccessChange) -> AccessChange? {
+    package func legacyEquivalent(of change: AccessChange) -> AccessChange? {
         switch change {
         case .rule(let rule, let exists):
-            return rules.otherSpelling(of: rule).map { .rule($0, exists: exists) }
+            return rules.canonicalEquivalent(of: rule).map { .rule($0, exists: exists) }
         case .credential(let user, let mechanism, let credential):
             let stored = credentials.storedName(of: user)
             return stored.hasSameBytes(as: user)
@@ -72,7 +72,8 @@ package struct AccessImage: Equatable, Sendable {
                 && distinct.count == Set(names.map(BytewiseString.init)).count
                 ? nil : .roles(user: stored, distinct.sorted())
         case .quota(let key, let limit):
-            let stored = key.of(quotas[key.of("")]?.storedName(of: key.user) ?? key.user)
+            let stored = key.withUser(
+                quotas[key.withUser("")]?.storedName(of: key.user) ?? key.user)
             return stored == key ? nil : .quota(stored, perSecond: limit)
         case .saltKey:
             return nil
@@ -101,7 +102,7 @@ package struct AccessImage: Equatable, Sendable {
     /// All quotas, ordered by key, so that those of one entity are adjacent.
     package var allQuotas: [(key: QuotaKey, limit: QuotaLimit)] {
         quotas.flatMap { key, limits in
-            limits.sorted.map { (key: key.of($0.user), limit: $0.value) }
+            limits.sorted.map { (key: key.withUser($0.user), limit: $0.value) }
         }.sorted { $0.key < $1.key }
     }
 
@@ -120,7 +121,7 @@ package struct AccessImage: Equatable, Sendable {
         for user in [client.user, "*", ""] {
             for id in client.id.isEmpty ? ["*", ""] : [client.id, "*", ""] {
                 let key = QuotaKey(kind, clientID: id)
-                if let limit = quotas[key]?[user] { return (key.of(user), limit) }
+                if let limit = quotas[key]?[user] { return (key.withUser(user), limit) }
             }
         }
         return nil

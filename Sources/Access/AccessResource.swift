@@ -17,7 +17,7 @@ package struct AccessResource: Hashable, Sendable, CustomStringConvertible {
         }
 
         /// The error code for a denied operation on this kind of resource.
-        package var denial: ErrorCode {
+        package var authorizationErrorCode: ErrorCode {
             switch self {
             case .topic: .topicAuthorizationFailed
             case .group: .groupAuthorizationFailed

@@ -41,7 +41,9 @@ package struct QuotaKey: Hashable, Sendable, Comparable, CustomStringConvertible
     }
 
     /// The same quota of another user.
-    func of(_ user: String) -> QuotaKey { QuotaKey(kind, user: user, clientID: clientID, ip: ip) }
+    func withUser(_ user: String) -> QuotaKey {
+        QuotaKey(kind, user: user, clientID: clientID, ip: ip)
+    }
 
     package var description: String {
         let owners = [("user", user), ("client", clientID), ("address", ip)].filter {

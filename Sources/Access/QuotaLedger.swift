@@ -43,7 +43,7 @@ package struct QuotaLedger: Sendable {
 
     /// Clients choose their own ids, so beyond this limit all new ones are counted as one.
     package static let maxClients = 10_000
-    private static let others = ClientName(user: "(others)", id: "")
+    private static let overflowClient = ClientName(user: "(others)", id: "")
     private static let burst = Duration.seconds(1)
     /// As in Kafka, so that an application can create its topics at once.
     private static let mutationBurst = Duration.seconds(11)
@@ -52,7 +52,7 @@ package struct QuotaLedger: Sendable {
     package private(set) var totals: [ClientName: Totals] = [:]
     private var buckets: [Account: TokenBucket] = [:]
     private var connectionBuckets: [String: TokenBucket] = [:]
-    private var cleanups = TokenBucket()
+    private var cleanupTimer = TokenBucket()
 
     package init() {}
 
@@ -62,7 +62,8 @@ package struct QuotaLedger: Sendable {
         now: MonotonicTime
     ) {
         removeIdleClients(now: now)
-        let name = totals.count < Self.maxClients || totals[client] != nil ? client : Self.others
+        let name =
+            totals.count < Self.maxClients || totals[client] != nil ? client : Self.overflowClient
         totals[name, default: Totals()].add(Int64(amount), kind, now: now)
         guard let account = account(kind, of: client, in: image) else { return }
         let ratio = Double(amount) / account.perSecond.value
@@ -89,7 +90,7 @@ package struct QuotaLedger: Sendable {
     }
 
     private mutating func removeIdleClients(now: MonotonicTime) {
-        guard cleanups.admit(oncePer: Self.idleExpiry, now: now) else { return }
+        guard cleanupTimer.admit(oncePer: Self.idleExpiry, now: now) else { return }
         totals = totals.filter { now - $0.value.lastUse < Self.idleExpiry }
         buckets = buckets.filter { $0.value.fullAt > now }
         connectionBuckets = connectionBuckets.filter { $0.value.fullAt > now }
@@ -97,7 +98,7 @@ package struct QuotaLedger: Sendable {
 
     /// How long the client's next request has to wait; `nil` if it need not.
     ///
-    /// - Parameter kind: what the request uses besides being a request.
+    /// - Parameter kind: the quota to check in addition to the request rate and request time quotas.
     package func throttle(
         _ kind: QuotaKind, of client: ClientName, in image: AccessImage, now: MonotonicTime
     ) -> Throttle? {

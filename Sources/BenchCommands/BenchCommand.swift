@@ -118,20 +118,20 @@ struct BenchReport {
     /// Adds the CPU time and memory that the client and the cluster used to transfer `bytes`.
     mutating func add(_ usage: BenchResourceUsage, bytes: Int) {
         let gigabytes = Double(bytes) / 1e9
-        add("clientCPUSeconds", "Client CPU", usage.client, unit: " s")
+        add("clientCPUSeconds", "Client CPU", usage.clientCPUSeconds, unit: " s")
         if bytes > 0 {
             add(
-                "clientCPUSecondsPerGB", "Client CPU per GB", usage.client / gigabytes,
+                "clientCPUSecondsPerGB", "Client CPU per GB", usage.clientCPUSeconds / gigabytes,
                 unit: " s/GB")
         }
-        for (role, seconds) in usage.cluster {
+        for (role, seconds) in usage.cpuSecondsByRole {
             add("\(role)CPUSeconds", "Total \(role) CPU", seconds, unit: " s")
             guard bytes > 0 else { continue }
             add(
                 "\(role)CPUSecondsPerGB", "Total \(role) CPU per GB", seconds / gigabytes,
                 unit: " s/GB")
         }
-        for (name, megabytes) in usage.memory {
+        for (name, megabytes) in usage.residentMemory {
             add("\(name)RSSMB", "RSS of \(name)", megabytes, places: 1, unit: " MB")
         }
     }

@@ -10,7 +10,7 @@ enum BenchFault: Sendable, Hashable {
     case pause
 
     /// The currently paused process, which must be resumed however the benchmark ends.
-    private static let paused = Mutex<pid_t?>(nil)
+    private static let pausedPID = Mutex<pid_t?>(nil)
 
     var name: String {
         switch self {
@@ -36,7 +36,7 @@ enum BenchFault: Sendable, Hashable {
         case .signal(let signal, _): number = signal
         case .pause:
             number = SIGSTOP
-            Self.paused.withLock { $0 = pid }
+            Self.pausedPID.withLock { $0 = pid }
         }
         let now = SystemClock.now
         guard kill(pid, number) == 0 else {
@@ -47,7 +47,7 @@ enum BenchFault: Sendable, Hashable {
 
     /// Resumes the paused process, if any.
     static func resumePaused() {
-        paused.withLock { pid in
+        pausedPID.withLock { pid in
             if let pid { kill(pid, SIGCONT) }
             pid = nil
         }

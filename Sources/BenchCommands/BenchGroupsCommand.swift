@@ -97,7 +97,7 @@ struct BenchGroupsCommand: AsyncParsableCommand {
         let idle = BenchResourceUsage.Start(processes)
         try await Task.sleep(for: .seconds(seconds))
         let idleUsage = idle.end()
-        for (role, used) in idleUsage.cluster {
+        for (role, used) in idleUsage.cpuSecondsByRole {
             report.add(
                 "idle\(role)CPUPercent", "Total \(role) CPU when idle",
                 100 * used / Double(seconds), unit: " % of a core")

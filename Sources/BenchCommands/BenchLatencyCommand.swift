@@ -98,11 +98,11 @@ struct BenchLatencyCommand: Benchmark {
         var payload = BenchPayload(size: size)
         let interval = Duration.seconds(1) / rate
         let start = SystemClock.now
-        let counted = start + .seconds(warmup)
+        let warmupEnd = start + .seconds(warmup)
         for index in 0..<(rate * (warmup + seconds)) {
             let due = start + interval * index
             sleep(until: due)
-            let isCounted = due >= counted
+            let isCounted = due >= warmupEnd
             while try !payload.next({ value in
                 try producer.enqueue(topic: name, value: value) { result in
                     guard isCounted else { return }

@@ -12,7 +12,7 @@ import Synchronization
 struct BenchLeaderFailover {
     struct Outcome {
         /// For each run, the longest time in which a partition had pending writes and acknowledged none.
-        var gaps: [Duration] = []
+        var unavailableTimes: [Duration] = []
         var acknowledged = 0
         var failed = 0
         /// The number of acknowledged records that are not in the log.
@@ -60,7 +60,7 @@ struct BenchLeaderFailover {
         var outcome = Outcome()
         for number in 1...runs {
             let gap = try await runOnce(producer, writes, isLast: number == runs)
-            outcome.gaps.append(gap)
+            outcome.unavailableTimes.append(gap)
             if runs > 1, isatty(STDERR_FILENO) == 1 {
                 printError(
                     "run \(number) of \(runs): no acknowledged write for "
@@ -151,7 +151,7 @@ struct BenchLeaderFailover {
     private final class WriteTracker: Sendable {
         private struct State {
             /// When each partition last acknowledged a write.
-            var last: [MonotonicTime]
+            var lastAcknowledgedAt: [MonotonicTime]
             var longestGap = Duration.zero
             /// Whether each record was acknowledged, indexed by the record's value.
             var isAcknowledged: [Bool] = []
@@ -161,11 +161,11 @@ struct BenchLeaderFailover {
         private let state: Mutex<State>
 
         init(partitions: Int) {
-            state = Mutex(State(last: Array(repeating: .zero, count: partitions)))
+            state = Mutex(State(lastAcknowledgedAt: Array(repeating: .zero, count: partitions)))
         }
 
         /// Registers a new record and returns its number.
-        func begin() -> Int {
+        func registerRecord() -> Int {
             state.withLock { state in
                 state.isAcknowledged.append(false)
                 return state.isAcknowledged.count - 1
@@ -180,9 +180,9 @@ struct BenchLeaderFailover {
                     return
                 }
                 state.isAcknowledged[number] = true
-                let gap = now - max(sentAt, state.last[Int(partition)])
+                let gap = now - max(sentAt, state.lastAcknowledgedAt[Int(partition)])
                 state.longestGap = max(state.longestGap, gap)
-                state.last[Int(partition)] = now
+                state.lastAcknowledgedAt[Int(partition)] = now
             }
         }
 
@@ -209,7 +209,7 @@ struct BenchLeaderFailover {
     private func send(
         to partition: Int32, by producer: Producer, _ writes: WriteTracker
     ) async throws {
-        let number = writes.begin()
+        let number = writes.registerRecord()
         let sentAt = SystemClock.now
         while true {
             let isEnqueued = try withUnsafeBytes(of: UInt64(number).littleEndian) { value in
@@ -257,7 +257,7 @@ extension BenchLeaderFailover {
         var report = BenchReport()
         report.add("signal", "Signal", fault.name)
         report.add("partitions", "Partitions", Int(partitions))
-        report.add(outcome.gaps, "Write unavailability")
+        report.add(outcome.unavailableTimes, "Write unavailability")
         report.add("acknowledged", "Acknowledged", outcome.acknowledged)
         report.add("failed", "Failed", outcome.failed)
         report.add("missing", "Acknowledged but lost", outcome.missing)

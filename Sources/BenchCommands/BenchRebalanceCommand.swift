@@ -61,16 +61,16 @@ struct BenchRebalanceCommand: AsyncParsableCommand {
 
         let failedMember = members
         let lost = tracker.state.withLock { state in
-            state.moved = []
+            state.movedPartitions = []
             return state.owners.values.count { $0 == failedMember }
         }
         let start = SystemClock.now
         if kill { await clients.removeLast().close() } else { try join() }
         try await tracker.wait(Self.timeout) { state, now in
-            state.owners.count == count && !state.moved.isEmpty
+            state.owners.count == count && !state.movedPartitions.isEmpty
                 && now - state.lastChange > Self.stabilityPeriod
         }
-        let (end, moved) = tracker.state.withLock { ($0.lastChange, $0.moved.count) }
+        let (end, moved) = tracker.state.withLock { ($0.lastChange, $0.movedPartitions.count) }
         await tracker.close()
         for client in clients { await client.close() }
 
@@ -91,7 +91,7 @@ private final class AssignmentTracker: Sendable {
     struct State {
         var owners: [Int32: Int] = [:]
         /// The partitions that were assigned to a new owner.
-        var moved: Set<Int32> = []
+        var movedPartitions: Set<Int32> = []
         var lastChange = SystemClock.now
         var consumers: [Consumer] = []
     }
@@ -114,7 +114,7 @@ private final class AssignmentTracker: Sendable {
             case .assigned(let partitions):
                 for partition in partitions {
                     state.owners[partition.partition] = member
-                    state.moved.insert(partition.partition)
+                    state.movedPartitions.insert(partition.partition)
                 }
             case .revoked(let partitions), .lost(let partitions):
                 for partition in partitions where state.owners[partition.partition] == member {

@@ -4,42 +4,42 @@ import Glibc
 /// The CPU time and memory that this process and the cluster's processes used during an interval.
 struct BenchResourceUsage {
     /// CPU seconds of this process.
-    let client: Double
+    let clientCPUSeconds: Double
     /// Total CPU seconds per role.
-    let cluster: [(role: String, seconds: Double)]
+    let cpuSecondsByRole: [(role: String, seconds: Double)]
     /// The resident set size of each process at the end of the interval.
-    let memory: [(name: String, megabytes: Double)]
+    let residentMemory: [(name: String, megabytes: Double)]
 
     /// The CPU times at the start of an interval; `end()` returns the usage since then.
     struct Start {
         fileprivate let cluster: BenchCluster?
-        fileprivate let client: Double
-        fileprivate let processes: [Int32: Double]
+        fileprivate let clientCPUSeconds: Double
+        fileprivate let cpuSecondsByPID: [Int32: Double]
 
         init(_ cluster: BenchCluster?) {
             self.cluster = cluster
-            client = ownCPUSeconds()
-            var processes: [Int32: Double] = [:]
+            clientCPUSeconds = ownCPUSeconds()
+            var cpuSecondsByPID: [Int32: Double] = [:]
             for process in cluster?.processes ?? [] {
-                if let pid = process.pid { processes[pid] = cpuSeconds(of: pid) }
+                if let pid = process.pid { cpuSecondsByPID[pid] = cpuSeconds(of: pid) }
             }
-            self.processes = processes
+            self.cpuSecondsByPID = cpuSecondsByPID
         }
 
         func end() -> BenchResourceUsage {
             let running = cluster?.processes ?? []
             var seconds: [String: Double] = [:]
-            var memory: [(String, Double)] = []
+            var residentMemory: [(String, Double)] = []
             for process in running {
                 guard let pid = process.pid else { continue }
-                let used = max(0, cpuSeconds(of: pid) - (processes[pid] ?? 0))
+                let used = max(0, cpuSeconds(of: pid) - (cpuSecondsByPID[pid] ?? 0))
                 seconds[process.role, default: 0] += used
-                memory.append((process.name, residentMegabytes(of: pid)))
+                residentMemory.append((process.name, residentMegabytes(of: pid)))
             }
             return BenchResourceUsage(
-                client: ownCPUSeconds() - client,
-                cluster: seconds.sorted { $0.key < $1.key }.map { ($0.key, $0.value) },
-                memory: memory)
+                clientCPUSeconds: ownCPUSeconds() - clientCPUSeconds,
+                cpuSecondsByRole: seconds.sorted { $0.key < $1.key }.map { ($0.key, $0.value) },
+                residentMemory: residentMemory)
         }
     }
 }

@@ -53,7 +53,7 @@ struct BenchTransactionsCommand: AsyncParsableCommand {
             configuration: configuration)
         try await producer.transaction { _ = try await $0.send(record) }
 
-        var (without, with, ratios) = ([Double](), [Double](), [Double]())
+        var (plainRates, transactionalRates, ratios) = ([Double](), [Double](), [Double]())
         for _ in 0..<rounds {
             let plainRate = try await rate {
                 let count = try await repeating(for: .seconds(1)) { try await plain.submit(record) }
@@ -67,8 +67,8 @@ struct BenchTransactionsCommand: AsyncParsableCommand {
                     }
                 }
             }
-            (without, with, ratios) = (
-                without + [plainRate], with + [transactionalRate],
+            (plainRates, transactionalRates, ratios) = (
+                plainRates + [plainRate], transactionalRates + [transactionalRate],
                 ratios + [transactionalRate / plainRate]
             )
         }
@@ -84,8 +84,10 @@ struct BenchTransactionsCommand: AsyncParsableCommand {
         }
         func median(_ values: [Double]) -> Double { values.sorted()[values.count / 2] }
         var report = BenchReport()
-        report.add("plainMBPerSecond", "Without transactions", median(without), unit: " MB/s")
-        report.add("transactionalMBPerSecond", "With transactions", median(with), unit: " MB/s")
+        report.add("plainMBPerSecond", "Without transactions", median(plainRates), unit: " MB/s")
+        report.add(
+            "transactionalMBPerSecond", "With transactions", median(transactionalRates),
+            unit: " MB/s")
         report.add(
             "costPercent", "Median overhead", 100 * (1 - median(ratios)), unit: " %")
         report.add(

@@ -115,8 +115,8 @@ struct MetadataBench {
     private func measureTakeover(of image: MetadataImage, into report: inout BenchReport) throws {
         let watch = Stopwatch()
         var state = state(image)
-        let result = state.takeOver()
-        state.adopt(result)
+        let result = state.activate()
+        state.applySpeculatively(result)
         report.add("takeoverMs", "Controller failover", watch.milliseconds, places: 2, unit: " ms")
         report.add(
             "takeoverCPUMs", "Controller failover CPU", watch.cpuMilliseconds, places: 2,
@@ -132,7 +132,7 @@ struct MetadataBench {
         guard let result = state.fenceDeadBroker(failedBroker.id, epoch: failedBroker.epoch) else {
             return
         }
-        state.adopt(result)
+        state.applySpeculatively(result)
         let decided = deciding.milliseconds
         let encoding = Stopwatch()
         let records = result.records.map { $0.encoded() }
@@ -213,7 +213,7 @@ struct MetadataBench {
     private func build() throws -> ControllerState {
         var state = ControllerState(
             image: MetadataImage(), options: options, now: now, generator: SeededGenerator(seed: 1))
-        state.adopt(state.takeOver())
+        state.applySpeculatively(state.activate())
         for number in 1...workload.brokers {
             let id = NodeID(Int32(number))
             let registration = try state.registerBroker(
@@ -223,19 +223,19 @@ struct MetadataBench {
                     port: 9092, rack: "rack-\(number % 3)", directories: [.random()],
                     maxFeatureLevel: MetadataFeatures.supported.upperBound,
                     minFeatureLevel: MetadataFeatures.supported.lowerBound), now: now)
-            state.adopt(registration)
+            state.applySpeculatively(registration)
             let heartbeat = try state.heartbeat(
                 HeartbeatRequest(
                     broker: id, epoch: registration.reply.epoch,
                     appliedOffset: state.image.nextOffset), now: now)
-            state.adopt(heartbeat)
+            state.applySpeculatively(heartbeat)
         }
         var created = 0
         while created < workload.partitions {
             let count = min(workload.partitionsPerTopic, workload.partitions - created)
             let assignments = (created..<(created + count)).map(assignment)
             let topic = NewTopic(name: "topic-\(created)", assignments: assignments)
-            state.adopt(try state.createTopic(topic))
+            state.applySpeculatively(try state.createTopic(topic))
             created += count
         }
         return state
@@ -260,7 +260,7 @@ struct MetadataBench {
         _ result: ControllerResult<Reply>, to state: inout ControllerState,
         and standby: inout MetadataImage
     ) throws {
-        state.adopt(result)
+        state.applySpeculatively(result)
         for record in result.records {
             let bytes = record.encoded()
             try standby.apply(MetadataRecord(decoding: bytes), at: standby.nextOffset)

@@ -33,7 +33,7 @@ package struct LogDirsService: Sendable {
     }
 
     /// Returns whether the caller may perform the operation, and fails the call if not.
-    private func admit<Response>(_ call: ServiceCall<Response>, to operation: AdminOperation)
+    private func authorize<Response>(_ call: ServiceCall<Response>, to operation: AdminOperation)
         -> Bool
     {
         do throws(Failure) {
@@ -91,7 +91,7 @@ package struct LogDirsService: Sendable {
 
     /// Replaces the partition's current log with a stray.
     package func useStray(named name: String, _ call: ServiceCall<Void>) {
-        guard admit(call, to: .alterCluster) else { return }
+        guard authorize(call, to: .alterCluster) else { return }
         replicas.useStray(named: name).whenComplete { result in
             call.complete(
                 result.mapError { $0 as? Failure ?? Failure(.unknownServerError, "\($0)") })
@@ -100,7 +100,7 @@ package struct LogDirsService: Sendable {
 
     /// Deletes strays, and responds with the names of those that existed.
     package func deleteStrays(named names: Set<String>, _ call: ServiceCall<[String]>) {
-        guard admit(call, to: .alterCluster) else { return }
+        guard authorize(call, to: .alterCluster) else { return }
         let image = metadata.current
         for name in names.sorted() {
             // C19: no stray of a leaderless partition is deleted, since it may be the only copy.
@@ -124,17 +124,17 @@ package struct LogDirsService: Sendable {
 
     /// Describes the logs of `topics`, or all logs if it is empty.
     package func describe(topics: Set<String>, _ call: ServiceCall<LogDirsDescription>) {
-        guard admit(call, to: .describeCluster) else { return }
+        guard authorize(call, to: .describeCluster) else { return }
         let status = replicas.cleaner.status
-        let wanted = replicas.allReplicas.filter { topics.isEmpty || topics.contains($0.topic) }
+        let selected = replicas.allReplicas.filter { topics.isEmpty || topics.contains($0.topic) }
         let logs = replicas.shards.map { shard in
-            let own = wanted.filter { $0.shard === shard }
+            let own = selected.filter { $0.shard === shard }
             return shard.eventLoop.submit { own.compactMap { $0.describeLog(status) } }
         }
         EventLoopFuture.whenAllSucceed(logs, on: call.eventLoop).whenComplete { result in
             switch result {
             case .success(let perShard):
-                let logs = perShard.flatMap { $0 } + copies(of: topics)
+                let logs = perShard.flatMap { $0 } + futureLogs(of: topics)
                 // Describing strays reads the disks, so it runs on a storage thread.
                 replicas.onStorageThread { call.succeed(describe(logs, topics, status)) }
             case .failure(let error):
@@ -144,7 +144,7 @@ package struct LogDirsService: Sendable {
     }
 
     /// The copies of moves in progress.
-    private func copies(of topics: Set<String>) -> [LogDescription] {
+    private func futureLogs(of topics: Set<String>) -> [LogDescription] {
         replicas.moves.all.compactMap { move in
             guard topics.isEmpty || topics.contains(move.replica.topic) else { return nil }
             return LogDescription(

@@ -76,7 +76,9 @@ package struct MetadataService: Sendable {
 extension MetadataImage {
     /// The unfenced brokers, sorted by id, with the addresses advertised to the caller.
     package func servingBrokers(for caller: Caller) -> [BrokerRegistration] {
-        brokers.values.filter { !$0.fenced }.sorted { $0.id < $1.id }.map { $0.seen(by: caller) }
+        brokers.values.filter { !$0.fenced }.sorted { $0.id < $1.id }.map {
+            $0.advertised(to: caller)
+        }
     }
 }
 

@@ -9,8 +9,8 @@ extension ClientCore {
     /// The time is measured every two seconds for as long as this method is being called.
     func latency(to address: BrokerAddress) -> Duration? {
         let connection = connection(to: address)
-        connection.confirmContact(within: .init(KeepAlivePolicy.normal))
-        guard let delay = connection.contactDelay else {
+        connection.pingUnlessSent(within: .init(KeepAlivePolicy.defaultInterval))
+        guard let delay = connection.roundTripTime else {
             connect(connection)
             return nil
         }

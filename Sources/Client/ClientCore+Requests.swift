@@ -31,7 +31,7 @@ extension ClientCore {
             let timeout =
                 isUnknown ? configuration.unknownTopicTimeout : configuration.metadataTimeout
             failures += 1
-            let pause = backoff.pause(after: failures)
+            let pause = backoff.delay(after: failures)
             let reason =
                 error ?? Self.unknownTopic(name, topicError ?? ErrorCode.leaderNotAvailable.name)
             if now + .init(pause) > start + .init(timeout) { throw reason }
@@ -49,7 +49,7 @@ extension ClientCore {
     ///   - responseIfApplied: Receives the error of a retry, and returns a response if the error shows that an
     ///     earlier attempt succeeded.
     ///   - isFresh: Whether a response is up to date. A stale one is returned only if no broker has a fresh one.
-    func callAny<Request: Message & Sendable, Response: Message & Sendable>(
+    func callAnyBroker<Request: Message & Sendable, Response: Message & Sendable>(
         _ path: String, _ request: Request, returning: Response.Type = Response.self,
         timeout: Duration? = nil, isIdempotent: Bool = true,
         attemptTimeout: Duration = .seconds(2),
@@ -112,7 +112,7 @@ extension ClientCore {
             }
             if let fallback { return fallback }
             failures += 1
-            let pause = backoff.pause(after: failures)
+            let pause = backoff.delay(after: failures)
             let reason = last ?? unreachable(nil)
             if now + .init(pause) >= deadline { throw reason }
             configuration.onRetry?(reason)
@@ -124,7 +124,7 @@ extension ClientCore {
     private func brokers(
         ofController address: BrokerAddress, timeout: Duration
     ) async -> [BrokerAddress]? {
-        let node = try? await callAddress(
+        let node = try? await callNode(
             address, MethodPath.describeNode, WireDescribeNodeRequest(),
             returning: WireDescribeNodeResponse.self, timeout: timeout)
         guard let node, node.role == "controller" else { return nil }
@@ -153,7 +153,7 @@ extension ClientCore {
                     try await refreshNow()
                     continue
                 }
-                throw Self.noPartition(partition, of: topicName, count: topic.partitions.count)
+                throw Self.unknownPartition(partition, of: topicName, count: topic.partitions.count)
             }
             let leader = try await wait { done in
                 done(.success(self.metadata.leader(of: partition, in: topicName)))
@@ -179,7 +179,7 @@ extension ClientCore {
                 }
             }
             failures += 1
-            let pause = backoff.pause(after: failures)
+            let pause = backoff.delay(after: failures)
             if now + .init(pause) >= deadline { throw last }
             configuration.onRetry?(last)
             try await Self.sleep(pause)
@@ -193,7 +193,7 @@ extension ClientCore {
     }
 
     /// Sends a request to one node, without retries.
-    func callAddress<Request: Message & Sendable, Response: Message & Sendable>(
+    func callNode<Request: Message & Sendable, Response: Message & Sendable>(
         _ address: BrokerAddress, _ path: String, _ request: Request,
         returning: Response.Type = Response.self, timeout: Duration? = nil
     ) async throws(MillraceError) -> Response {
@@ -237,7 +237,8 @@ extension ClientCore {
         }
     }
 
-    static func noPartition(_ partition: Int32, of topic: String, count: Int) -> MillraceError {
+    static func unknownPartition(_ partition: Int32, of topic: String, count: Int) -> MillraceError
+    {
         MillraceError(
             code: .unknownTopicOrPartition,
             message: "topic '\(topic)' has no partition \(partition); its partitions are"

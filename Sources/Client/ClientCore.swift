@@ -46,11 +46,11 @@ final class ClientCore: @unchecked Sendable {
     /// The metadata refresh in progress, and its waiters.
     private var refreshing: (round: MetadataRefresh, waiters: [RefreshHandler])?
     /// The waiters for the next refresh.
-    private var nextWaiters: [RefreshHandler] = []
+    private var nextRefreshWaiters: [RefreshHandler] = []
     /// The failed leaders whose replacements are being discovered.
-    private var lostLeaders: Set<BrokerAddress> = []
+    private var failedLeaders: Set<BrokerAddress> = []
     /// The last completed refresh.
-    private(set) var lastRound = MetadataRefresh()
+    private(set) var lastRefresh = MetadataRefresh()
     private var observers: [ObjectIdentifier: any ClientObserver] = [:]
     private var timer: RepeatedTask?
     private var staleLeaderDetector = StaleLeaderDetector()
@@ -238,7 +238,7 @@ final class ClientCore: @unchecked Sendable {
     /// Calls `done` after a metadata refresh that starts after this call.
     func refresh(_ done: @escaping RefreshHandler) {
         eventLoop.preconditionInEventLoop()
-        nextWaiters.append(done)
+        nextRefreshWaiters.append(done)
         if refreshing == nil { startRefresh() }
     }
 
@@ -249,16 +249,18 @@ final class ClientCore: @unchecked Sendable {
     /// One polling loop serves all partitions. Each partition also retries on its own, with a steeper backoff.
     func discoverNewLeaders(of leader: BrokerAddress?) {
         guard let leader else { return refresh { _ in } }
-        let isPolling = !lostLeaders.isEmpty
-        lostLeaders.insert(leader)
+        let isPolling = !failedLeaders.isEmpty
+        failedLeaders.insert(leader)
         if !isPolling { pollForNewLeaders(attempt: 1) }
     }
 
     private func pollForNewLeaders(attempt: Int) {
         refresh { error in
-            self.lostLeaders = self.lostLeaders.filter { self.metadata.isLeaderOfAnyPartition($0) }
-            guard error != .closed, attempt < Self.maxAttempts, !self.lostLeaders.isEmpty else {
-                self.lostLeaders = []
+            self.failedLeaders = self.failedLeaders.filter {
+                self.metadata.isLeaderOfAnyPartition($0)
+            }
+            guard error != .closed, attempt < Self.maxAttempts, !self.failedLeaders.isEmpty else {
+                self.failedLeaders = []
                 return
             }
             // Back off linearly: the new leader is usually known within tens of milliseconds.
@@ -272,8 +274,8 @@ final class ClientCore: @unchecked Sendable {
 
     private func startRefresh() {
         if isClosed { return finishRefresh(with: .closed) }
-        refreshing = (MetadataRefresh(number: lastRound.number + 1), nextWaiters)
-        nextWaiters = []
+        refreshing = (MetadataRefresh(number: lastRefresh.number + 1), nextRefreshWaiters)
+        nextRefreshWaiters = []
         var request = WireMetadataRequest()
         request.topics = topicsInUse.sorted()
         request.brokersOnly = topicsInUse.isEmpty
@@ -336,16 +338,16 @@ final class ClientCore: @unchecked Sendable {
     private func finishRefresh(with error: MillraceError?) {
         var done: [RefreshHandler] = []
         if let refreshing {
-            lastRound = refreshing.round
+            lastRefresh = refreshing.round
             done = refreshing.waiters
         }
         refreshing = nil
         if error == .closed {
-            done += nextWaiters
-            nextWaiters = []
+            done += nextRefreshWaiters
+            nextRefreshWaiters = []
         }
         for waiter in done { waiter(error) }
-        if !nextWaiters.isEmpty, refreshing == nil { startRefresh() }
+        if !nextRefreshWaiters.isEmpty, refreshing == nil { startRefresh() }
     }
 
     func unreachable(_ error: Failure?) -> MillraceError {

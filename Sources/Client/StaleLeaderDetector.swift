@@ -29,9 +29,9 @@ struct StaleLeaderDetector {
         initial: .milliseconds(500), limit: .seconds(4))
 
     private let unreachableBackoff: Backoff
-    private var last: LeaderSuspicion?
+    private var lastSuspicion: LeaderSuspicion?
     private var refreshCount = 0
-    private var due = NIODeadline.uptimeNanoseconds(0)
+    private var nextRefreshAt = NIODeadline.uptimeNanoseconds(0)
 
     init(unreachableBackoff: Backoff = Self.unreachableBackoff) {
         self.unreachableBackoff = unreachableBackoff
@@ -39,15 +39,15 @@ struct StaleLeaderDetector {
 
     /// Returns whether to refresh the metadata now, given the most severe suspicion.
     mutating func shouldRefresh(because suspicion: LeaderSuspicion?, now: NIODeadline) -> Bool {
-        if suspicion != last {
-            last = suspicion
+        if suspicion != lastSuspicion {
+            lastSuspicion = suspicion
             refreshCount = 0
-            due = now
+            nextRefreshAt = now
         }
-        guard let suspicion, now >= due else { return false }
+        guard let suspicion, now >= nextRefreshAt else { return false }
         refreshCount += 1
         let backoff = suspicion == .idle ? Self.idleBackoff : unreachableBackoff
-        due = now + .init(backoff.pause(after: refreshCount))
+        nextRefreshAt = now + .init(backoff.delay(after: refreshCount))
         return true
     }
 }

@@ -12,7 +12,9 @@ import Telemetry
 struct NodeLogHandler: LogHandler {
     var metadata: Logger.Metadata = [:] {
         didSet {
-            part = metadata[Logger.componentKey].flatMap { LogLevels.Component(rawValue: "\($0)") }
+            component = metadata[Logger.componentKey].flatMap {
+                LogLevels.Component(rawValue: "\($0)")
+            }
         }
     }
     /// The node's name, such as `broker-1`.
@@ -20,7 +22,7 @@ struct NodeLogHandler: LogHandler {
     private let format: NodeConfiguration.LogFormat
     private let logLevels: LogThresholds
     private let counts: LogCounts
-    private var part: LogLevels.Component?
+    private var component: LogLevels.Component?
     /// The level override of this logger, if any.
     private var levelOverride: Logger.Level?
 
@@ -35,7 +37,7 @@ struct NodeLogHandler: LogHandler {
     }
 
     var logLevel: Logger.Level {
-        get { levelOverride ?? logLevels.level(of: part) }
+        get { levelOverride ?? logLevels.level(of: component) }
         set { levelOverride = newValue }
     }
 
@@ -76,14 +78,14 @@ struct NodeLogHandler: LogHandler {
     private func json(
         _ event: LogEvent, _ time: String, _ metadata: [(key: String, value: String)]
     ) -> String {
-        let own = [
+        let standardFields = [
             ("time", time), ("level", event.level.rawValue), ("node", label),
             ("message", "\(event.message)"),
         ]
         // JSON parsers drop or reject duplicate keys, so a colliding key gets an underscore suffix.
-        let names = Set(own.map(\.0))
+        let names = Set(standardFields.map(\.0))
         let others = metadata.map { (names.contains($0.key) ? $0.key + "_" : $0.key, $0.value) }
-        let members = (own + others).map { "\(jsonString($0)):\(jsonString($1))" }
+        let members = (standardFields + others).map { "\(jsonString($0)):\(jsonString($1))" }
         return "{\(members.joined(separator: ","))}"
     }
 }

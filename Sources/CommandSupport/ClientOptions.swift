@@ -107,22 +107,22 @@ package struct ClientOptions: ParsableArguments {
 
     package func validate() throws {
         do throws(MillraceError) {
-            if let list { _ = try BrokerAddress.list(list) }
+            if let bootstrapServers { _ = try BrokerAddress.list(bootstrapServers) }
         } catch {
             throw ValidationError(error.message)
         }
     }
 
-    private var list: String? { bootstrap ?? environmentVariable("MILLRACE_BOOTSTRAP") }
+    private var bootstrapServers: String? { bootstrap ?? environmentVariable("MILLRACE_BOOTSTRAP") }
 
     /// Creates a client with its own connections, which the caller must close.
     package func makeClient(notice: RetryNotice? = nil) throws -> MillraceClient {
         var profile = try security.load()
-        if let list { profile.values[.bootstrap] = list }
+        if let bootstrapServers { profile.values[.bootstrap] = bootstrapServers }
         var configuration = try profile.configuration()
         let throttleNotice = notice ?? RetryNotice()
-        configuration.onThrottle = { throttleNotice.throttled($0) }
-        configuration.onRetry = { notice?.retried($0) }
+        configuration.onThrottle = { throttleNotice.recordThrottle($0) }
+        configuration.onRetry = { notice?.recordRetry($0) }
         return MillraceClient(configuration: configuration)
     }
 

@@ -8,15 +8,15 @@ import Synchronization
 package enum InterruptHandler {
     /// A self-pipe that the signal handler writes to, so that `poll` can wait for a signal.
     private static let pipe = makePipe()
-    private static let count = Atomic<Int>(0)
-    private static let first = Atomic<Int32>(SIGINT)
+    private static let signalCount = Atomic<Int>(0)
+    private static let firstSignal = Atomic<Int32>(SIGINT)
     /// The grace period after the first signal, in microseconds.
     private static let gracePeriod: UInt32 = 1_000_000
 
-    package static var isRequested: Bool { count.load(ordering: .acquiring) > 0 }
+    package static var isRequested: Bool { signalCount.load(ordering: .acquiring) > 0 }
 
     /// The conventional exit status for the signal: 130 for Ctrl-C.
-    package static var exitCode: Int32 { 128 + first.load(ordering: .relaxed) }
+    package static var exitCode: Int32 { 128 + firstSignal.load(ordering: .relaxed) }
 
     /// A file descriptor that becomes readable at the first signal.
     static var descriptor: Int32 { pipe.reader }
@@ -49,8 +49,10 @@ package enum InterruptHandler {
 
     /// Runs in the signal handler, so it may use only atomics, `write` and `_exit`.
     private static func handleSignal(_ number: Int32) {
-        if count.load(ordering: .relaxed) == 0 { first.store(number, ordering: .relaxed) }
-        if count.add(1, ordering: .acquiringAndReleasing).newValue > 1 { _exit(exitCode) }
+        if signalCount.load(ordering: .relaxed) == 0 {
+            firstSignal.store(number, ordering: .relaxed)
+        }
+        if signalCount.add(1, ordering: .acquiringAndReleasing).newValue > 1 { _exit(exitCode) }
         var byte: UInt8 = 1
         _ = write(pipe.writer, &byte, 1)
     }

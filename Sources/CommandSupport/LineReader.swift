@@ -13,7 +13,7 @@ package struct LineReader {
     private var start = 0
     private var end = 0
     /// No separator starts before this index.
-    private var searched = 0
+    private var searchStart = 0
     private var isAtEnd = false
 
     package init(_ descriptor: Int32, separator: [UInt8] = [0x0A], chunk: Int = 1 << 20) {
@@ -30,7 +30,7 @@ package struct LineReader {
                 if let base = bytes.baseAddress { memmove(base, base + start, end - start) }
             }
             end -= start
-            searched -= start
+            searchStart -= start
             start = 0
         }
         if end == bytes.count {
@@ -66,14 +66,14 @@ package struct LineReader {
     package mutating func next() -> Range<Int>? {
         guard let found = findSeparator() else {
             // The buffer may end with a partial separator.
-            searched = max(searched, end - max(separator.count - 1, 0))
+            searchStart = max(searchStart, end - max(separator.count - 1, 0))
             guard isAtEnd, start < end else { return nil }
             defer { start = end }
             return start..<end
         }
         defer {
             start = found + separator.count
-            searched = start
+            searchStart = start
         }
         return start..<found
     }
@@ -82,7 +82,7 @@ package struct LineReader {
         guard let first = separator.first else { return nil }
         return bytes.withUnsafeBytes { bytes in
             guard let base = bytes.baseAddress else { return nil }
-            var from = searched
+            var from = searchStart
             while from + separator.count <= end,
                 let match = memchr(base + from, Int32(first), end - from)
             {

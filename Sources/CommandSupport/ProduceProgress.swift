@@ -9,7 +9,7 @@ package final class DeliveryCounter: Sendable {
     private struct State {
         var acknowledged = 0
         var failed = 0
-        var unknown = 0
+        var outcomeUnknown = 0
         var firstError: MillraceError?
     }
 
@@ -19,7 +19,7 @@ package final class DeliveryCounter: Sendable {
     var acknowledged: Int { state.withLock { $0.acknowledged } }
     package var failed: Int { state.withLock { $0.failed } }
     /// The number of failed records that may nevertheless have been appended.
-    var unknown: Int { state.withLock { $0.unknown } }
+    var outcomeUnknown: Int { state.withLock { $0.outcomeUnknown } }
     package var firstError: MillraceError? { state.withLock { $0.firstError } }
 
     package func add(_ report: DeliveryReport) {
@@ -29,7 +29,7 @@ package final class DeliveryCounter: Sendable {
                 state.acknowledged += report.recordCount
             case .failure(let error):
                 state.failed += report.recordCount
-                if error.isOutcomeUnknown { state.unknown += report.recordCount }
+                if error.isOutcomeUnknown { state.outcomeUnknown += report.recordCount }
                 if state.firstError == nil { state.firstError = error }
             }
         }
@@ -40,33 +40,33 @@ package final class DeliveryCounter: Sendable {
 
 /// Tracks the progress of `millrace produce`, and prints its final summary.
 package final class ProduceProgress: Sendable {
-    package let count = DeliveryCounter()
+    package let deliveries = DeliveryCounter()
     private let sent = Atomic<Int>(0)
     private let bytes = Atomic<Int>(0)
     private let start = SystemClock.now
     private let hasReported = Atomic<Bool>(false)
     /// Whether the brokers acknowledge records, which is false for `acks=0`.
-    private let isAcknowledged: Bool
+    private let expectsAcks: Bool
     /// The input unit in messages: "line" or "file".
     private let unit: String
-    /// The first failure among the records that were sent with a `completion`.
+    /// The first failure among the records that were sent with a callback from `makeCompletion`.
     private let firstFailure = Mutex<(number: Int, error: MillraceError)?>(nil)
     /// Whether to show a progress line: standard error is a terminal, and standard input is not.
     private let showsProgress = isatty(STDERR_FILENO) == 1 && isatty(STDIN_FILENO) == 0
 
     package init(_ acks: Acks, unit: String) {
-        isAcknowledged = acks != .none
+        expectsAcks = acks != .none
         self.unit = unit
     }
 
-    var lines: Int { sent.load(ordering: .relaxed) }
+    var sentCount: Int { sent.load(ordering: .relaxed) }
 
     /// The position of the next record in the input, for error messages.
-    package var next: String { "\(unit) \(lines + 1)" }
+    package var nextPosition: String { "\(unit) \(sentCount + 1)" }
 
     /// Returns a callback for the next record that saves its position in the input if it fails.
-    package func completion() -> @Sendable (Result<RecordMetadata, MillraceError>) -> Void {
-        let number = lines + 1
+    package func makeCompletion() -> @Sendable (Result<RecordMetadata, MillraceError>) -> Void {
+        let number = sentCount + 1
         return { [self] result in
             guard case .failure(let error) = result else { return }
             firstFailure.withLock { if $0 == nil { $0 = (number, error) } }
@@ -78,7 +78,7 @@ package final class ProduceProgress: Sendable {
         if let (number, error) = firstFailure.withLock({ $0 }) {
             return "\(unit) \(number): \(error.text)"
         }
-        return count.firstError?.text
+        return deliveries.firstError?.text
     }
 
     /// Counts a record that the producer has accepted.
@@ -88,35 +88,36 @@ package final class ProduceProgress: Sendable {
     }
 
     /// Prints the summary to standard error; later calls do nothing.
-    package func report(_ failure: String? = nil) {
+    package func printSummary(_ failure: String? = nil) {
         guard !hasReported.exchange(true, ordering: .relaxed) else { return }
-        if showsProgress { show("") }
-        let (sent, acknowledged) = (lines, count.acknowledged)
+        if showsProgress { showProgressLine("") }
+        let (sent, acknowledged) = (sentCount, deliveries.acknowledged)
         let isStopped = InterruptHandler.isRequested
         if failure == nil, acknowledged == sent {
             let rate = Throughput(
                 records: sent, bytes: bytes.load(ordering: .relaxed), time: SystemClock.now - start)
             return printError(
-                "\(counted(sent, "record")) \(isAcknowledged ? "acknowledged" : "sent"), \(rate)"
+                "\(counted(sent, "record")) \(expectsAcks ? "acknowledged" : "sent"), \(rate)"
                     + (isStopped ? "; stopped before the end of the input" : ""))
         }
-        let waiting = sent - acknowledged - count.failed
-        let unknown = count.unknown + waiting
+        let waiting = sent - acknowledged - deliveries.failed
+        let outcomeUnknown = deliveries.outcomeUnknown + waiting
         let reason = failure ?? (isStopped ? "stopped" : "not every record was acknowledged")
         printError(
             "millrace: \(reason)\n\(acknowledged) of \(sent) records acknowledged, "
                 + "\(sent - acknowledged) unacknowledged"
-                + (unknown > 0 ? " (\(unknown) of them may have been appended anyway)" : "")
+                + (outcomeUnknown > 0
+                    ? " (\(outcomeUnknown) of them may have been appended anyway)" : "")
                 + "; reading stopped after \(unit) \(sent)")
     }
 
     /// Overwrites the progress line, and leaves the cursor at its start.
-    private func show(_ text: String) {
+    private func showProgressLine(_ text: String) {
         _ = writeAll(Array("\r\u{1b}[K\(text)\r".utf8), to: STDERR_FILENO)
     }
 
-    private var line: String {
-        let (sent, acknowledged, failed) = (lines, count.acknowledged, count.failed)
+    private var progressLine: String {
+        let (sent, acknowledged, failed) = (sentCount, deliveries.acknowledged, deliveries.failed)
         let rate = Throughput(
             records: acknowledged, bytes: bytes.load(ordering: .relaxed),
             time: SystemClock.now - start)
@@ -127,15 +128,15 @@ package final class ProduceProgress: Sendable {
     /// Updates the progress line, and reports stalled acknowledgements to `notice`, until the summary is printed.
     ///
     /// This uses a dedicated thread, because waiting for input already blocks a thread of the cooperative pool.
-    package func watch(_ notice: RetryNotice) {
+    package func startMonitoring(_ notice: RetryNotice) {
         SystemThread.detach(name: "progress") { [self] in
             var finished = -1
             while !hasReported.load(ordering: .relaxed) {
                 usleep(500_000)
-                let now = count.acknowledged + count.failed
+                let now = deliveries.acknowledged + deliveries.failed
                 // Prefer the reason of a recent retry, which is more specific.
-                if now == finished, now < lines, notice.reason == nil {
-                    notice.retried(
+                if now == finished, now < sentCount, notice.reason == nil {
+                    notice.recordRetry(
                         MillraceError(
                             code: .requestTimedOut,
                             message: "waiting for acknowledgements; the partition leader or "
@@ -143,7 +144,7 @@ package final class ProduceProgress: Sendable {
                 }
                 finished = now
                 if showsProgress, notice.reason == nil, !hasReported.load(ordering: .relaxed) {
-                    show(line)
+                    showProgressLine(progressLine)
                 }
             }
         }

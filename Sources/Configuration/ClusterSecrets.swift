@@ -29,7 +29,7 @@ package enum ClusterSecrets {
     /// Returns whether users other than the owner can read or write the file.
     ///
     /// Group access is ignored if this process needs it to read another user's file, as in a Kubernetes volume.
-    package static func isExposed(_ path: String) -> Bool {
+    package static func isAccessibleToOthers(_ path: String) -> Bool {
         var status = stat()
         guard stat(path, &status) == 0 else { return false }
         let needsGroup = geteuid() != 0 && status.st_uid != geteuid()

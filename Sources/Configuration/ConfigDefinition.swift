@@ -61,7 +61,7 @@ package struct ConfigDefinition: Sendable {
 
     /// Whether a broker can have its own value.
     ///
-    /// The controller decides elections by three topic configs, so all replicas must agree on those.
+    /// Three topic configs affect the controller's leader elections, so they must be the same on all replicas.
     package var isPerBroker: Bool {
         let all = Settings.all
         return switch scope {

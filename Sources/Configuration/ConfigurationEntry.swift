@@ -34,7 +34,7 @@ extension ConfigurationEntry {
     }
 
     /// Whether the entry is from a `MILLRACE_*` variable.
-    var isOwnVariable: Bool {
+    var isMillraceVariable: Bool {
         if case .environment(let variable) = origin {
             variable.hasPrefix("MILLRACE_")
         } else {
@@ -49,7 +49,7 @@ extension ConfigurationEntry {
     var baseKey: String { ListenerKey(key)?.key ?? key }
 
     /// Returns `name` with the listener prefix of this entry, if it has one.
-    func sibling(_ name: String) -> String {
+    func keyForSameListener(_ name: String) -> String {
         ListenerKey(key).map { ListenerKey(listener: $0.listener, key: name).name } ?? name
     }
 }

@@ -31,7 +31,7 @@ package enum ConfigurationError: Error, Hashable, Sendable {
     case several([ConfigurationError])
 
     /// Throws all of `problems` as one error, unless there are none.
-    static func report(_ problems: [ConfigurationError]) throws(ConfigurationError) {
+    static func throwIfAny(_ problems: [ConfigurationError]) throws(ConfigurationError) {
         if let first = problems.first { throw problems.count == 1 ? first : .several(problems) }
     }
 }

@@ -5,7 +5,7 @@ struct ConfigurationLoader {
     private(set) var configuration = NodeConfiguration()
     private(set) var problems: [ConfigurationError] = []
     /// The keys whose values are missing because of a problem that has been reported.
-    private var rejected: Set<String> = []
+    private var invalidKeys: Set<String> = []
 
     init(
         properties: String?, path: String, environment: [String: String], overrides: [String],
@@ -15,8 +15,8 @@ struct ConfigurationLoader {
         var entries = properties.map { read($0, path: path) } ?? kafkaVariables
         entries += read(environment)
         entries += read(overrides)
-        apply(ListenerKey.restoringNames(in: entries), role: role)
-        if properties != nil { checkUnread(kafkaVariables, beside: entries) }
+        apply(ListenerKey.restoringListenerNames(in: entries), role: role)
+        if properties != nil { checkIgnoredVariables(kafkaVariables, beside: entries) }
         do throws(ConfigurationError) {
             if let role { try configuration.applyRole(role) }
         } catch {
@@ -30,7 +30,7 @@ struct ConfigurationLoader {
                 "\(origin): controllers apply min.insync.replicas; set it there too")
         }
         configuration.deriveDefaults()
-        problems += configuration.problems(ignoring: rejected)
+        problems += configuration.problems(ignoring: invalidKeys)
     }
 
     // MARK: Sources
@@ -55,7 +55,7 @@ struct ConfigurationLoader {
                 return nil
             }
             if NodeConfiguration.keysByVariable[variable] != nil || ListenerKey(entry.key) != nil
-                || KafkaTranslator.knows(entry.key)
+                || KafkaTranslator.isKafkaOnlyKey(entry.key)
             {
                 return entry
             }
@@ -89,10 +89,10 @@ struct ConfigurationLoader {
                 set(entry.key, to: entry.value, from: entry.origin)
                 continue
             }
-            if translation.needsOperator {
+            if translation.blocksStartup {
                 problems.append(
                     .unsupportedKey(entry.key, at: entry.origin, advice: translation.note))
-                rejected.formUnion([entry.key] + translation.settings.keys)
+                invalidKeys.formUnion([entry.key] + translation.settings.keys)
                 continue
             }
             if translation.settings.isEmpty {
@@ -110,15 +110,15 @@ struct ConfigurationLoader {
             try configuration.set(key, to: value, from: origin)
         } catch {
             problems.append(error)
-            rejected.insert(key)
+            invalidKeys.insert(key)
         }
     }
 
-    /// Reports the `KAFKA_*` variables that a file has displaced; a protection that is lost that way is a problem.
-    private mutating func checkUnread(
+    /// Reports the `KAFKA_*` variables that are ignored because there is a file; ignoring a security setting is an error.
+    private mutating func checkIgnoredVariables(
         _ variables: [ConfigurationEntry], beside entries: [ConfigurationEntry]
     ) {
-        let all = ListenerKey.restoringNames(in: variables + entries)
+        let all = ListenerKey.restoringListenerNames(in: variables + entries)
         let translator = KafkaTranslator(all, role: nil)
         let problem = "KAFKA_* variables are not read if there is a configuration file"
         let displaced = KafkaTranslator(variables, role: nil)
@@ -137,7 +137,7 @@ struct ConfigurationLoader {
                 return scope.text(of: key) == key.canonical(value)
             }
             let isWeakened = weakensListeners && entry.key == "listeners"
-            if isApplied, !isWeakened, translation?.needsOperator != true { continue }
+            if isApplied, !isWeakened, translation?.blocksStartup != true { continue }
             if isWeakened || KafkaKeys.restrictsClients(entry) {
                 problems.append(
                     .conflict(

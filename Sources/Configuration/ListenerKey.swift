@@ -26,7 +26,7 @@ extension ListenerKey {
     }
 
     /// Restores listener names such as `SASL_SSL` in keys from environment variables, where `_` has become a dot.
-    static func restoringNames(in entries: [ConfigurationEntry]) -> [ConfigurationEntry] {
+    static func restoringListenerNames(in entries: [ConfigurationEntry]) -> [ConfigurationEntry] {
         let lists = entries.filter {
             ["listeners", "listener.security.protocol.map"].contains($0.key)
         }
@@ -34,18 +34,18 @@ extension ListenerKey {
             .map { String($0.prefix { $0 != ":" }) }.sorted { $0.count > $1.count }
         return entries.map { entry in
             guard case .environment = entry.origin else { return entry }
-            let readings = names.compactMap { name -> ListenerKey? in
+            let candidates = names.compactMap { name -> ListenerKey? in
                 let dotted = String(name.map { $0 == "_" || $0 == "-" ? "." : $0 })
                 return entry.key.removingBytes(ofPrefix: "\(prefix)\(dotted).").map {
                     ListenerKey(listener: name, key: $0)
                 }
             }
             // With listeners A and A_SSL, `a.ssl.client.auth` belongs to A.
-            let known = readings.first {
-                supported.contains($0.key) || KafkaTranslator.knows($0.key)
+            let known = candidates.first {
+                supported.contains($0.key) || KafkaTranslator.isKafkaOnlyKey($0.key)
             }
             var entry = entry
-            entry.key = (known ?? readings.first)?.name ?? entry.key
+            entry.key = (known ?? candidates.first)?.name ?? entry.key
             return entry
         }
     }

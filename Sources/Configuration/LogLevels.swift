@@ -33,7 +33,9 @@ package struct LogLevels: Hashable, Sendable {
         self.components = components
     }
 
-    package subscript(part: Component?) -> Level { part.flatMap { components[$0] } ?? defaultLevel }
+    package subscript(component: Component?) -> Level {
+        component.flatMap { components[$0] } ?? defaultLevel
+    }
 }
 
 extension LogLevels: CustomStringConvertible {
@@ -44,18 +46,18 @@ extension LogLevels: CustomStringConvertible {
     /// Parses the text form, failing on an unknown or repeated level or component.
     package init?(_ text: String) {
         self.init()
-        var hasGeneral = false
+        var hasDefaultLevel = false
         for item in ValueFormat.items(of: text.lowercased()) {
             let words = item.split(separator: "=", omittingEmptySubsequences: false)
                 .map { $0.trimmingWhitespace }
             guard let last = words.last, let level = Level(rawValue: last) else { return nil }
-            if words.count == 1, !hasGeneral {
+            if words.count == 1, !hasDefaultLevel {
                 defaultLevel = level
-                hasGeneral = true
-            } else if words.count == 2, let part = Component(rawValue: words[0]),
-                components[part] == nil
+                hasDefaultLevel = true
+            } else if words.count == 2, let component = Component(rawValue: words[0]),
+                components[component] == nil
             {
-                components[part] = level
+                components[component] = level
             } else {
                 return nil
             }

@@ -62,7 +62,7 @@ extension NodeConfiguration {
     ///
     /// There are none if its CA or mapping rules differ from the inter-node listener's, so that a CA for clients can't
     /// issue a node's identity.
-    package func trustedNodes(onListener name: String) -> Set<Principal> {
+    package func trustedNodePrincipals(onListener name: String) -> Set<Principal> {
         let (own, nodes) = (forListener(name), forListener(nodeListenerName))
         return own.tlsCAFile == nodes.tlsCAFile
             && own.principalMappingRules == nodes.principalMappingRules
@@ -83,7 +83,7 @@ extension NodeConfiguration {
             names.contains(nodeListenerName), "inter.broker.listener.name", "names no listener",
             choice)
         for setting in listenerSettings {
-            // A misspelled name would drop a protection. The map may also name the listeners of other nodes.
+            // A misspelled name would disable a security setting. The map may also name the listeners of other nodes.
             let name = ListenerKey(setting.name)?.listener ?? ""
             check.require(
                 names.contains(name) || self.listenerProtocols[name] != nil, setting.name,
@@ -109,7 +109,7 @@ extension NodeConfiguration {
         }
         check.require(
             self.nodePrincipals.isEmpty
-                || forListener(nodeListenerName).clientCertificates != .disabled
+                || forListener(nodeListenerName).clientAuth != .disabled
                     && protocols[nodeListenerName]?.usesTLS == true,
             "cluster.node.principals", "requires client certificates from other nodes",
             "use TLS for \(nodeListenerName), and set ssl.client.auth=requested")
@@ -133,8 +133,8 @@ extension NodeConfiguration {
 
     private func validateSecurity(ofListener name: String, _ check: inout ConfigurationCheck) {
         let usesTLS = securityProtocols[name]?.usesTLS == true
-        let isRejected = { [rejected = check.rejected] (key: String) in
-            !rejected.isDisjoint(with: [key, ListenerKey(listener: name, key: key).name])
+        let isRejected = { [invalidKeys = check.invalidKeys] (key: String) in
+            !invalidKeys.isDisjoint(with: [key, ListenerKey(listener: name, key: key).name])
         }
         check.require(
             !usesTLS || self.tlsCertificate != nil && self.tlsKey != nil
@@ -143,7 +143,7 @@ extension NodeConfiguration {
             "set ssl.certificate.location and ssl.key.location")
         if usesTLS || tlsListenerNames.isEmpty {
             check.require(
-                self.clientCertificates == .disabled || self.tlsCAFile != nil
+                self.clientAuth == .disabled || self.tlsCAFile != nil
                     || isRejected("ssl.ca.location"),
                 "ssl.client.auth", at: origin(of: "ssl.client.auth"),
                 "requires a CA certificate to verify clients", "set ssl.ca.location")

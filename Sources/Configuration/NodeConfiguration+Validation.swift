@@ -27,16 +27,16 @@ extension NodeConfiguration {
                 self.retentionMinutes.map { $0 * 60_000 } ?? self.retentionHours * 3_600_000
             self.retention = milliseconds < 0 ? nil : .milliseconds(milliseconds)
         }
-        if !isSet("log.roll.ms") { self.segmentAge = .milliseconds(self.segmentHours * 3_600_000) }
+        if !isSet("log.roll.ms") { self.segmentAge = .milliseconds(self.logRollHours * 3_600_000) }
     }
 
     /// Returns the missing settings and the violated constraints between settings.
     ///
-    /// - Parameter rejected: Keys whose values were invalid. Problems that only follow from that are omitted.
-    func problems(ignoring rejected: Set<String>) -> [ConfigurationError] {
-        var check = ConfigurationCheck(origins: origins, rejected: rejected)
+    /// - Parameter invalidKeys: Keys whose values were invalid. Problems that only follow from that are omitted.
+    func problems(ignoring invalidKeys: Set<String>) -> [ConfigurationError] {
+        var check = ConfigurationCheck(origins: origins, invalidKeys: invalidKeys)
         validateIdentity(&check)
-        if rejected.isDisjoint(with: ["listeners", "listener.security.protocol.map"]) {
+        if invalidKeys.isDisjoint(with: ["listeners", "listener.security.protocol.map"]) {
             validateAddresses(&check)
         }
         validateSecurity(&check)

@@ -9,7 +9,7 @@ package struct NodeConfiguration: Hashable, Sendable {
     package static let defaults = NodeConfiguration()
 
     /// The explicitly set values, by key.
-    private var texts: [String: String] = [:]
+    private var rawValues: [String: String] = [:]
     /// The origin of each explicitly set value, by key.
     package private(set) var origins: [String: ConfigurationOrigin] = [:]
     /// Messages about settings of Kafka that have no effect, for the node's log.
@@ -27,12 +27,12 @@ package struct NodeConfiguration: Hashable, Sendable {
     }
 
     package subscript<Value>(setting: Setting<Value>) -> Value {
-        get { texts[setting.id].flatMap(setting.read) ?? setting.defaultValue }
-        set { texts[setting.id] = setting.write(newValue) }
+        get { rawValues[setting.id].flatMap(setting.read) ?? setting.defaultValue }
+        set { rawValues[setting.id] = setting.write(newValue) }
     }
 
     /// Returns the printable value of a key.
-    package func text(of key: ConfigurationKey) -> String { texts[key.name] ?? key.unsetText }
+    package func text(of key: ConfigurationKey) -> String { rawValues[key.name] ?? key.unsetText }
 }
 
 extension NodeConfiguration {
@@ -58,7 +58,7 @@ extension NodeConfiguration {
         let loader = ConfigurationLoader(
             properties: properties, path: path, environment: environment, overrides: overrides,
             role: role)
-        try ConfigurationError.report(loader.problems)
+        try ConfigurationError.throwIfAny(loader.problems)
         return loader.configuration
     }
 
@@ -72,7 +72,9 @@ extension NodeConfiguration {
 
     /// The settings of single listeners, sorted by their full names.
     package var listenerSettings: [(name: String, value: String, origin: ConfigurationOrigin)] {
-        texts.filter { ListenerKey($0.key) != nil }.sorted(by: <).map { ($0, $1, origin(of: $0)) }
+        rawValues.filter { ListenerKey($0.key) != nil }.sorted(by: <).map {
+            ($0, $1, origin(of: $0))
+        }
     }
 
     /// Returns the configuration with a listener's `listener.name.NAME.` settings in place of the general ones.
@@ -80,8 +82,8 @@ extension NodeConfiguration {
         var result = self
         for key in ListenerKey.supported {
             let name = ListenerKey(listener: listener, key: key).name
-            guard let text = texts[name] else { continue }
-            result.texts[key] = text
+            guard let text = rawValues[name] else { continue }
+            result.rawValues[key] = text
             result.origins[key] = origins[name]
         }
         return result
@@ -115,7 +117,7 @@ extension NodeConfiguration {
             throw .invalidValue(value, key: name, at: origin, expected: key.formatDescription)
         }
         let stored = ListenerKey(name)?.name ?? key.name
-        texts[stored] = text
+        rawValues[stored] = text
         origins[stored] = origin
     }
 

@@ -80,7 +80,7 @@ package class NodeSettings: @unchecked Sendable {
         default: .seconds(14 * 86_400),
         documentation:
             "How long before a certificate expires `millrace cluster health` reports it.")
-    package let clientCertificates = Setting(
+    package let clientAuth = Setting(
         "ssl.client.auth", .choice, default: NodeConfiguration.ClientAuth.disabled,
         documentation: "Whether clients and other nodes must present a certificate (mutual TLS).")
     package let principalMappingRules = Setting(

@@ -35,7 +35,7 @@ package enum PropertiesFile {
     ) throws(ConfigurationError) -> [Entry] {
         var problems: [ConfigurationError] = []
         let entries = parse(text, path: path, problems: &problems)
-        try ConfigurationError.report(problems)
+        try ConfigurationError.throwIfAny(problems)
         return entries
     }
 

@@ -64,7 +64,7 @@ package class StorageSettings: ReplicationSettings, @unchecked Sendable {
             "log.roll.ms", 1...Int64(Int32.max) * 3_600_000, default: "log.roll.hours"),
         .milliseconds(1...Int64.max), default: .seconds(7 * 24 * 3600),
         documentation: "The age at which the active segment is rolled.")
-    package let segmentHours = Setting(
+    package let logRollHours = Setting(
         "log.roll.hours", .integer(1...Int64(Int32.max), unit: "hours"), default: Int64(168),
         documentation: "The age at which the active segment is rolled if log.roll.ms is not set.")
     package let segmentIndexBytes = Setting(

@@ -16,7 +16,7 @@ package enum ValueFormat: Equatable, Sendable {
     package var dynamicConfigDescription: String {
         switch self {
         case .integer(let range, let unit):
-            Self.number(unit)
+            Self.integerDescription(unit)
                 + (range.upperBound == .max
                     ? ", \(range.lowerBound) or more"
                     : ", \(range.lowerBound) to \(range.upperBound)")
@@ -32,7 +32,7 @@ package enum ValueFormat: Equatable, Sendable {
     package var staticConfigDescription: String {
         switch self {
         case .integer(let range, let unit):
-            Self.number(unit)
+            Self.integerDescription(unit)
                 + (range.upperBound == .max
                     ? ", at least \(range.lowerBound)"
                     : " from \(range.lowerBound) to \(range.upperBound)")
@@ -55,7 +55,7 @@ package enum ValueFormat: Equatable, Sendable {
     /// The maximum length of a dynamic value; for an open list, that of a string in Kafka's protocol.
     package var maxBytes: Int { if case .list = self { Int(Int16.max) } else { 1000 } }
 
-    private static func number(_ unit: String) -> String {
+    private static func integerDescription(_ unit: String) -> String {
         unit.isEmpty ? "an integer" : "a number of \(unit)"
     }
 

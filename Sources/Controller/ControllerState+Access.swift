@@ -19,7 +19,7 @@ extension ControllerState {
                 "a request may contain at most \(Self.maxAccessChanges) changes; split it")
         }
         for change in changes { try change.validate() }
-        var changes = try image.storable(changes)
+        var changes = try image.droppingUnsupportedQuotas(changes)
         if image.featureLevel < MetadataFeatures.bytewisePrincipals {
             try rejectEquivalentNames(in: changes)
         } else if let saltKey, image.access.saltKey == nil, !changes.isEmpty {
@@ -27,7 +27,7 @@ extension ControllerState {
         }
         var builder = MetadataChangeBuilder(image: image, options: options)
         builder.append(changes.map { MetadataRecord.access($0) })
-        guard builder.fits else {
+        guard builder.fitsInBatch else {
             throw Failure(.invalidRequest, "the changes are too large for one request; split it")
         }
         guard builder.image.access.count <= Self.maxAccessEntries else {
@@ -43,7 +43,7 @@ extension ControllerState {
     private func rejectEquivalentNames(in changes: [AccessChange]) throws(Failure) {
         var access = image.access
         for change in changes {
-            guard access.legacyMeaning(of: change) == nil else {
+            guard access.legacyEquivalent(of: change) == nil else {
                 throw Failure(
                     .unsupportedVersion,
                     "a name in '\(change)' differs from a stored one only in Unicode normalization; use the stored "
@@ -59,7 +59,9 @@ extension MetadataImage {
     ///
     /// Declarative tools remove every quota that they do not set.
     /// - Throws: `UNSUPPORTED_VERSION` if a change sets such a quota.
-    package func storable(_ changes: [AccessChange]) throws(Failure) -> [AccessChange] {
+    package func droppingUnsupportedQuotas(_ changes: [AccessChange]) throws(Failure)
+        -> [AccessChange]
+    {
         var kept: [AccessChange] = []
         for change in changes {
             guard case .quota(let key, let limit) = change,

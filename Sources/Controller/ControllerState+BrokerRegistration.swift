@@ -159,12 +159,12 @@ extension ControllerState {
                 countsDurableOnly: request.flushPolicy.map { policy in
                     (image.value(of: Settings.all.flushPolicy, for: .topic(topic)) ?? policy)
                         == .commit
-                        && flushPolicyChanges.isSettled(topic: topic, at: now)
+                        && flushPolicyChanges.isPastGracePeriod(topic: topic, at: now)
                 } ?? false)
             switch eligibility {
             case .complete:
                 let isProven = stoppedCleanly && !wasOffline && !request.isDirectoryBehind
-                if comparesLogsBeforeElection, !isProven { update.unproven = request.broker }
+                if comparesLogsBeforeElection, !isProven { update.unprovenReplica = request.broker }
             case .mayLackNewest where update.state.isOnlyCandidate(request.broker):
                 // No other replica could have more records.
                 reply.soleCandidateCount += 1

@@ -15,8 +15,8 @@ extension ControllerState {
     ///
     /// Call it until it returns `nil`, and at least every `maxCheckGap`.
     package mutating func expireSessions(now: MonotonicTime) -> ControllerResult<NodeID>? {
-        let gap = now - lastCheck
-        lastCheck = now
+        let gap = now - lastSessionCheck
+        lastSessionCheck = now
         if gap > options.maxCheckGap {
             // Extends sessions by the pause only. If they were renewed in full, a controller that pauses often would
             // never detect a dead broker.

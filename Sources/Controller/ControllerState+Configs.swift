@@ -67,7 +67,7 @@ extension ControllerState {
         var blocked = 0
         for topic in image.topics.values {
             for state in topic.partitions {
-                let replicas = state.settledReplicas.count
+                let replicas = state.originalReplicas.count
                 guard state.isr.count < replicas,
                     state.isr.count
                         >= image.minInSyncReplicas(topic: topic.name, replicas: replicas),
@@ -150,7 +150,8 @@ extension ControllerState {
             guard image.topicIDs[topic] != nil,
                 change.value.flatMap(all.cleanupPolicy.read) != [.compact]
             else { return }
-            try InternalTopics.protect(topic, from: "have a cleanup.policy other than compact")
+            try InternalTopics.rejectIfInternal(
+                topic, action: "have a cleanup.policy other than compact")
         case (_, all.maxMessageBytes.name):
             if let bytes = change.value.flatMap(all.maxMessageBytes.read) {
                 try checkBrokersReceive(batchBytes: bytes)
@@ -336,7 +337,7 @@ extension MetadataChangeBuilder {
     /// partition changes come first, so that the state is safe if later batches are lost.
     mutating func change(configs changes: [ConfigChange]) {
         let minISRChange = changes.first { $0.name == Settings.all.minInSyncReplicas.name }
-        let affected = minISRChange.map { unsettledPartitions(under: $0.resource) } ?? []
+        let affected = minISRChange.map { partitionsLeaderlessOrWithELR(under: $0.resource) } ?? []
         var next = self
         next.append(changes.map { .config($0) })
 
@@ -345,22 +346,23 @@ extension MetadataChangeBuilder {
             guard let name = image.topics[id.topic]?.name else { continue }
             reconcile(id) { update in
                 update.minInSyncReplicas = next.image.minInSyncReplicas(
-                    topic: name, replicas: update.state.settledReplicas.count)
+                    topic: name, replicas: update.state.originalReplicas.count)
             }
         }
         append(changes.map { .config($0) })
         maySplit = false
     }
 
-    private func unsettledPartitions(under resource: ConfigResource) -> [TopicPartition] {
+    private func partitionsLeaderlessOrWithELR(under resource: ConfigResource) -> [TopicPartition] {
         switch resource {
         case .clusterDefault:
-            return image.unsettled.sorted()
+            return image.leaderlessOrWithELR.sorted()
         case .broker, .group:
             return []
         case .topic(let name):
             guard let topic = image.topic(named: name) else { return [] }
-            return topic.partitions.indices.filter { topic.partitions[$0].isUnsettled }.map {
+            return topic.partitions.indices.filter { topic.partitions[$0].isLeaderlessOrHasELR }.map
+            {
                 TopicPartition(topic: topic.id, partition: Int32($0))
             }
         }

@@ -19,11 +19,13 @@ extension ControllerState {
             sessions[broker.id]?.shutdownOffset = builder.nextOffset
         }
         // A controller that took over midway must assume that the leader moves are recent.
-        let moved = sessions[broker.id]?.shutdownOffset ?? builder.nextOffset
-        sessions[broker.id]?.shutdownOffset = moved
+        let shutdownOffset = sessions[broker.id]?.shutdownOffset ?? builder.nextOffset
+        sessions[broker.id]?.shutdownOffset = shutdownOffset
         let others = builder.image.activeBrokers.map { sessions[$0.id]?.appliedOffset ?? 0 }
         // C6: released only when it leads nothing and every active broker has applied the moves.
-        guard builder.image.leaderCount(of: broker.id) == 0, (others.min() ?? .max) >= moved else {
+        guard builder.image.leaderCount(of: broker.id) == 0,
+            (others.min() ?? .max) >= shutdownOffset
+        else {
             return false
         }
         if !broker.fenced { builder.fence(broker) }

@@ -30,7 +30,7 @@ extension ControllerState {
     package func createPartitions(
         _ growth: TopicGrowth
     ) throws(Failure) -> ControllerResult<GrownTopic> {
-        try InternalTopics.protect(growth.name, from: "get more partitions")
+        try InternalTopics.rejectIfInternal(growth.name, action: "get more partitions")
         guard let topic = image.topic(named: growth.name) else {
             throw Failure(
                 .unknownTopicOrPartition,
@@ -59,7 +59,7 @@ extension ControllerState {
                         of: topic.name, in: image, on: replicas,
                         isExplicit: !growth.assignments.isEmpty)))
         }
-        guard builder.fits else {
+        guard builder.fitsInBatch else {
             throw Failure(
                 .recordListTooLarge,
                 "\(growth.partitions - count) partitions with their replicas are too many to be created at "

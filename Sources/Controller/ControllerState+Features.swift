@@ -57,7 +57,7 @@ extension ControllerState {
         }
         var builder = MetadataChangeBuilder(image: image, options: options)
         for update in updates {
-            let level = try checked(update, reported)
+            let level = try validatedLevel(update, reported)
             if level != image.features[update.name] {
                 builder.append(.featureLevel(name: update.name, level: level))
             }
@@ -88,7 +88,7 @@ extension ControllerState {
         }
     }
 
-    private func checked(
+    private func validatedLevel(
         _ update: FeatureUpdate, _ reported: ReportedLevels
     ) throws(Failure) -> Int32 {
         func fail(_ reason: String) -> Failure {

@@ -32,7 +32,7 @@ extension ControllerState {
         guard let intended = internalReplicationFactor else { return problems }
         let factor = min(intended, image.activeBrokers.count { !image.isCordoned($0.id) })
         for topic in InternalTopics.all.compactMap(image.topic(named:)) {
-            let lacking = topic.partitions.filter { $0.settledReplicas.count < factor }
+            let lacking = topic.partitions.filter { $0.originalReplicas.count < factor }
             guard !lacking.isEmpty else { continue }
             let advice =
                 if lacking.contains(where: { $0.isPinned && !$0.isBeingReassigned }) {
@@ -54,7 +54,7 @@ extension ControllerState {
     /// Reassignments that can't complete as the cluster is now; leaders report copies that make no progress.
     private var reassignmentProblems: [String] {
         var stuck: [String: [TopicPartition]] = [:]
-        for id in image.reassigned {
+        for id in image.reassigningPartitions {
             guard let cause = image.partition(id).flatMap(blockingReason(to:)) else { continue }
             stuck[cause, default: []].append(id)
         }

@@ -50,7 +50,7 @@ extension ControllerState {
         // Neither step fails: there are `factor` brokers that take replicas, and the level allows reassignments.
         guard let moves = try? planner.setReplicationFactor(factor, of: Set(InternalTopics.all))
         else { return nil }
-        balance.cause = ", to add replicas to internal topics"
+        balance.moveReason = ", to add replicas to internal topics"
         return try? start(moves)
     }
 

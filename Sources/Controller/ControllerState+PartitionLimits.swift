@@ -5,7 +5,7 @@ import Metadata
 
 /// X5: limits on partitions, per cluster and per principal; they count replicas, since each takes memory.
 extension ControllerState {
-    private static let setting = Settings.all.maxBrokerPartitions.name
+    private static let limitName = Settings.all.maxBrokerPartitions.name
 
     private var settings: EffectiveSettings {
         image.settings(of: .clusterDefault, node: options.node)
@@ -48,7 +48,7 @@ extension ControllerState {
             throw Self.rejection(
                 of: count,
                 "broker \(broker) has \(image.replicaCount(of: broker)) of \(limit); choose other "
-                    + "brokers, or raise \(Self.setting)")
+                    + "brokers, or raise \(Self.limitName)")
         }
     }
 
@@ -64,12 +64,12 @@ extension ControllerState {
 
     private var clusterUsage: String {
         "the cluster has \(replicaCount) of the \(clusterLimit) replicas that its brokers may hold; "
-            + "delete topics, add brokers, or raise \(Self.setting)"
+            + "delete topics, add brokers, or raise \(Self.limitName)"
     }
 
     private func usage(of owner: Principal) -> String {
         "the topics of \(owner) have \(image.ownedReplicas[owner] ?? 0) of the \(limit(of: owner)) "
-            + "replicas that one principal may have; delete topics, or raise \(Self.setting) or "
+            + "replicas that one principal may have; delete topics, or raise \(Self.limitName) or "
             + Settings.all.maxPercentPerPrincipal.name
     }
 

@@ -54,9 +54,9 @@ extension ControllerState {
     ) -> ControllerResult<Int> {
         let settings = image.settings(of: .clusterDefault, node: options.node)
         guard settings.leaderRebalance,
-            now - balancedAt >= .seconds(settings.leaderImbalanceCheckInterval)
+            now - lastLeaderBalance >= .seconds(settings.leaderImbalanceCheckInterval)
         else { return MetadataChangeBuilder(image: image, options: options).result(0) }
-        balancedAt = now
+        lastLeaderBalance = now
         return electPreferred(limit: limit, percentage: settings.leaderImbalancePercentage)
     }
 
@@ -96,25 +96,25 @@ extension ControllerState {
         var builder = MetadataChangeBuilder(image: image, options: options)
         builder.reason = .preferred
         let imbalanced = percentage > 0 ? brokersWithImbalance(above: percentage) : nil
-        let candidates = image.displaced.filter { id in
+        let candidates = image.imbalancedPartitions.filter { id in
             guard let preferred = image.partition(id)?.preferredLeader else { return false }
             return readiness.mayLead(preferred, in: image)
                 && imbalanced?.contains(preferred) ?? true
         }.smallest(limit)
-        for id in candidates { builder.reconcile(id) { $0.prefersFirstReplica = true } }
+        for id in candidates { builder.reconcile(id) { $0.electsPreferredReplica = true } }
         return builder.result(candidates.count)
     }
 
     /// Returns the brokers whose leader imbalance exceeds `percentage`.
     private func brokersWithImbalance(above percentage: Int64) -> Set<NodeID> {
         var missing: [NodeID: Int] = [:]
-        for id in image.displaced {
+        for id in image.imbalancedPartitions {
             guard let preferred = image.partition(id)?.preferredLeader else { continue }
             missing[preferred, default: 0] += 1
         }
         return Set(
             missing.filter { broker, count in
-                let all = image.hosted[broker]?.preferredCount ?? count
+                let all = image.partitionsByBroker[broker]?.preferredCount ?? count
                 return count * 100 > all * Int(percentage)
             }.keys)
     }
@@ -140,7 +140,7 @@ extension ControllerState {
         var outcomes: [ElectionOutcome] = []
         let partitions =
             request.partitions.isEmpty
-            ? image.displaced.sorted().map { id in
+            ? image.imbalancedPartitions.sorted().map { id in
                 ElectionRequest.Partition(
                     topic: image.topics[id.topic]?.name ?? "", partition: id.partition)
             } : request.partitions
@@ -188,7 +188,7 @@ extension ControllerState {
                 .preferredLeaderNotAvailable,
                 "its preferred leader is not ready: \(readiness.reason(preferred, in: image))")
         }
-        builder.reconcile(id) { $0.prefersFirstReplica = true }
+        builder.reconcile(id) { $0.electsPreferredReplica = true }
     }
 
     private func electUnclean(

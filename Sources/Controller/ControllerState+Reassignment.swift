@@ -61,7 +61,7 @@ extension ControllerState {
                     update.isPinned = isPinned(after: request, state)
                     guard request.pinning != .release else { return }
                     update.newTarget =
-                        request.replicas.isEmpty ? state.settledReplicas : request.replicas
+                        request.replicas.isEmpty ? state.originalReplicas : request.replicas
                     update.isBalancing = isBalancing
                 }
             } catch {
@@ -91,7 +91,7 @@ extension ControllerState {
             guard !request.replicas.isEmpty else { return }
             throw Failure(.invalidRequest, "a request to unpin a partition must not list replicas")
         }
-        let settled = state.settledReplicas
+        let original = state.originalReplicas
         guard !request.replicas.isEmpty else {
             guard state.isBeingReassigned else {
                 throw Failure(.noReassignmentInProgress, "it is not being reassigned")
@@ -101,7 +101,7 @@ extension ControllerState {
         guard Set(request.replicas).count == request.replicas.count else {
             throw Failure(.invalidReplicaAssignment, "a broker is listed twice")
         }
-        for broker in request.replicas where !settled.contains(broker) {
+        for broker in request.replicas where !original.contains(broker) {
             guard let registration = image.brokers[broker] else {
                 throw Failure(.invalidReplicaAssignment, "broker \(broker) is not registered")
             }
@@ -139,12 +139,12 @@ extension ControllerState {
             !abandoned.contains($0) && !state.unprovenReplicas.contains($0)
         }
         let minimum = image.minInSyncReplicas(
-            topic: request.partition.topic, replicas: state.settledReplicas.count)
+            topic: request.partition.topic, replicas: state.originalReplicas.count)
         guard isr.count >= min(minimum, state.isr.count), !isr.isEmpty || !eligible.isEmpty else {
             throw Failure(
                 .invalidRequest,
                 "\(isr.isEmpty ? "none" : "too few") of its original replicas are in sync; start the "
-                    + "brokers \(state.settledReplicas.map(String.init).joined(separator: ", ")), or let the "
+                    + "brokers \(state.originalReplicas.map(String.init).joined(separator: ", ")), or let the "
                     + "reassignment complete")
         }
     }

@@ -115,12 +115,12 @@ extension ControllerState {
         if replica.isLost { reply.lost += 1 }
         builder.reconcile(replica.id) { update in
             guard state != .full else {
-                update.full = broker
+                update.fullReplica = broker
                 return
             }
             update.offlineReplicas.removeAll { $0 == broker }
             if state != .online { update.offlineReplicas.append(broker) }
-            if state == .corrupt { update.corrupt = broker }
+            if state == .corrupt { update.corruptReplica = broker }
             // A delayed report must not discredit the records that the replica has fetched since.
             if replica.isLost, isFenced || wasOffline { update.ineligible = broker }
         }

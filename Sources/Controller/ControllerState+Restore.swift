@@ -138,7 +138,7 @@ extension ControllerState {
                     number: number, leader: isr[0], replicas: replicas,
                     endOffset: restored?.endOffset ?? 0, isNew: restored == nil))
         }
-        guard builder.fits else {
+        guard builder.fitsInBatch else {
             throw Failure(
                 .recordListTooLarge, "\(partitions.count) partitions are too many to be restored")
         }
@@ -208,11 +208,11 @@ extension ControllerState {
                         electionReason: .restored)))
             // The new ISR may complete a reassignment, and nothing else would trigger that.
             builder.reconcile(id) { $0.mayLeaderLackRecords = true }
-            let settled = builder.image.partition(id)
+            let reconciled = builder.image.partition(id)
             partitions.append(
                 RestoredTopic.Partition(
-                    number: number, leader: settled?.leader ?? restored.isr[0],
-                    replicas: settled?.replicas ?? replicas, endOffset: restored.endOffset,
+                    number: number, leader: reconciled?.leader ?? restored.isr[0],
+                    replicas: reconciled?.replicas ?? replicas, endOffset: restored.endOffset,
                     isNew: false))
         }
         return builder.result(RestoredTopic(name: topic.name, partitions: partitions))

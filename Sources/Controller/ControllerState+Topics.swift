@@ -86,7 +86,7 @@ extension ControllerState {
                         of: topic.name, in: builder.image, on: replicas,
                         isExplicit: !topic.assignments.isEmpty)))
         }
-        guard builder.fits else {
+        guard builder.fitsInBatch else {
             throw Failure(
                 .recordListTooLarge,
                 "\(assignments.count) partitions with their replicas and configs are too many to be "
@@ -125,7 +125,7 @@ extension ControllerState {
     package func deleteTopic(
         named name: String, id expected: TopicID? = nil
     ) throws(Failure) -> ControllerResult<TopicID> {
-        try InternalTopics.protect(name, from: "be deleted")
+        try InternalTopics.rejectIfInternal(name, action: "be deleted")
         if let expected, image.topics[expected]?.name != name {
             guard image.topics[expected] == nil else {
                 throw Failure(
@@ -185,7 +185,7 @@ extension ControllerState {
         return brokers.map { broker in
             ReplicaPlacement.Candidate(
                 id: broker.id, rack: broker.rack,
-                preferred: image.hosted[broker.id]?.preferredCount ?? 0,
+                preferred: image.partitionsByBroker[broker.id]?.preferredCount ?? 0,
                 replicas: image.replicaCount(of: broker.id))
         }
     }

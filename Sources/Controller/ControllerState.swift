@@ -6,7 +6,7 @@ package import Metadata
 /// The state of the active controller: the speculative image and the brokers' sessions.
 ///
 /// A command validates against the *speculative* image, which includes proposed but uncommitted records, and returns
-/// records. Only `adopt` advances the image. Commands mutate only soft state: a new active controller starts without
+/// records. Only `applySpeculatively` advances the image. Commands mutate only soft state: a new active controller starts without
 /// it, and grants every unfenced broker a full session.
 package struct ControllerState: Sendable {
     /// A broker's session, known from heartbeats and not from the log.
@@ -30,11 +30,11 @@ package struct ControllerState: Sendable {
     var flushPolicyChanges = FlushPolicyChanges()
     var uncleanRecovery = UncleanRecovery()
     /// When preferred leaders were last elected automatically.
-    var balancedAt: MonotonicTime
+    var lastLeaderBalance: MonotonicTime
     package internal(set) var balance: LoadBalance
     package internal(set) var generator: SeededGenerator
     /// When sessions were last checked for expiry.
-    var lastCheck: MonotonicTime
+    var lastSessionCheck: MonotonicTime
 
     /// Starts as the active controller, with the committed image.
     package init(
@@ -44,8 +44,8 @@ package struct ControllerState: Sendable {
         self.options = options
         self.image = image
         self.generator = generator
-        lastCheck = now
-        balancedAt = now
+        lastSessionCheck = now
+        lastLeaderBalance = now
         balance = LoadBalance(image: image, now: now)
         for broker in image.brokers.values where !broker.fenced {
             sessions[broker.id] = Session(
@@ -56,12 +56,12 @@ package struct ControllerState: Sendable {
     /// Applies a result to the speculative image.
     ///
     /// Its batches must be proposed, back to back, before another command runs.
-    package mutating func adopt<Reply>(_ result: ControllerResult<Reply>) {
+    package mutating func applySpeculatively<Reply>(_ result: ControllerResult<Reply>) {
         invariant(
             result.image.nextOffset == image.nextOffset
                 + Int64(result.batches.reduce(0) { $0 + $1.count }),
             "a result was computed at an offset other than \(image.nextOffset)")
-        flushPolicyChanges.track(result.batches.joined(), in: image, now: lastCheck)
+        flushPolicyChanges.track(result.batches.joined(), in: image, now: lastSessionCheck)
         image = result.image
     }
 
@@ -79,7 +79,7 @@ package struct ControllerState: Sendable {
     ///
     /// It records the initial metadata level of a new cluster, and completes any multi-batch change that the previous
     /// controller left unfinished.
-    package func takeOver() -> ControllerResult<Void> {
+    package func activate() -> ControllerResult<Void> {
         var builder = MetadataChangeBuilder(image: image, options: options)
         if image.features[MetadataFeatures.metadataVersion] == nil {
             builder.append(
@@ -88,8 +88,10 @@ package struct ControllerState: Sendable {
         }
         builder.maySplit = true
         builder.reason = .brokerReturned
-        let leaderless = image.unsettled.filter { image.partition($0)?.leader == nil }
-        for id in Set(leaderless).union(image.reassigned).sorted() { builder.reconcile(id) }
+        let leaderless = image.leaderlessOrWithELR.filter { image.partition($0)?.leader == nil }
+        for id in Set(leaderless).union(image.reassigningPartitions).sorted() {
+            builder.reconcile(id)
+        }
         return builder.result(())
     }
 }

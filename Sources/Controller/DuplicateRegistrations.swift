@@ -7,8 +7,8 @@ import Essentials
 /// tried to register; a dead process's delayed heartbeats all arrive together.
 struct DuplicateRegistrations: Sendable {
     /// Two heartbeats this far apart prove that the sender was alive after the first.
-    static let provingTime = Duration.seconds(1)
-    /// More than ever try to register at once.
+    static let minHeartbeatSpan = Duration.seconds(1)
+    /// Bounds the number of tracked registration attempts.
     private static let maxCount = 16
 
     private struct Attempt {
@@ -36,6 +36,6 @@ struct DuplicateRegistrations: Sendable {
             attempts[incarnation] = Attempt()
             return false
         }
-        return attempt.heartbeats.map { $0.last - $0.first >= Self.provingTime } ?? false
+        return attempt.heartbeats.map { $0.last - $0.first >= Self.minHeartbeatSpan } ?? false
     }
 }

@@ -10,9 +10,9 @@ import Metadata
 /// controller lacks.
 struct FlushPolicyChanges: Sendable {
     /// The time for every broker to apply the change or be fenced, and to flush.
-    static let settlingTime = Duration.seconds(60)
+    static let gracePeriod = Duration.seconds(60)
 
-    private var settledAt: [ConfigResource: MonotonicTime] = [:]
+    private var graceDeadlines: [ConfigResource: MonotonicTime] = [:]
 
     /// Tracks the policy changes in `records`, which are about to be applied to `image`.
     mutating func track(
@@ -28,12 +28,12 @@ struct FlushPolicyChanges: Sendable {
             case .broker, .group: continue
             }
             guard image.settings(of: change.resource).flushPolicy != .commit else { continue }
-            settledAt = settledAt.filter { $0.value > now }
-            settledAt[change.resource] = now + Self.settlingTime
+            graceDeadlines = graceDeadlines.filter { $0.value > now }
+            graceDeadlines[change.resource] = now + Self.gracePeriod
         }
     }
 
-    func isSettled(topic: String, at now: MonotonicTime) -> Bool {
-        ![.topic(topic), .clusterDefault].contains { (settledAt[$0] ?? .zero) > now }
+    func isPastGracePeriod(topic: String, at now: MonotonicTime) -> Bool {
+        ![.topic(topic), .clusterDefault].contains { (graceDeadlines[$0] ?? .zero) > now }
     }
 }

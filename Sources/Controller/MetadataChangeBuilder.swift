@@ -15,7 +15,7 @@ struct MetadataChangeBuilder {
     /// The reason recorded for leader changes that have no more specific one.
     var reason = ElectionReason.requested
     /// A broker that is treated as inactive regardless of the image.
-    var leaving: NodeID?
+    var deactivatingBroker: NodeID?
 
     private let options: ControllerOptions
     private let readiness: BrokerReadiness
@@ -36,7 +36,7 @@ struct MetadataChangeBuilder {
     var nextOffset: Offset { image.nextOffset }
 
     /// Whether the last batch is within the size limit.
-    var fits: Bool { batchBytes <= options.maxBatchBytes }
+    var fitsInBatch: Bool { batchBytes <= options.maxBatchBytes }
 
     mutating func append(_ record: MetadataRecord) {
         do {
@@ -78,11 +78,11 @@ struct MetadataChangeBuilder {
         var update = PartitionLeaderElection(
             id: id, state: state,
             minInSyncReplicas: image.minInSyncReplicas(
-                topic: name, replicas: state.settledReplicas.count))
+                topic: name, replicas: state.originalReplicas.count))
         adjust(&update)
         guard
             let result = update.change(
-                readiness: readiness, isActive: { $0 != leaving && image.isActive($0) })
+                readiness: readiness, isActive: { $0 != deactivatingBroker && image.isActive($0) })
         else { return }
         var change = result.change
         let kind = result.election
@@ -149,7 +149,7 @@ extension MetadataChangeBuilder {
         with record: (Offset) -> MetadataRecord,
         _ adjust: (TopicPartition, inout PartitionLeaderElection) -> Void = { _, _ in }
     ) {
-        leaving = broker
+        deactivatingBroker = broker
         self.reason = reason
         maySplit = true
         var last: [TopicPartition] = []
@@ -164,7 +164,7 @@ extension MetadataChangeBuilder {
         for id in last { reconcile(id) { adjust(id, &$0) } }
         append(record(nextOffset))
         maySplit = false
-        leaving = nil
+        deactivatingBroker = nil
         invariant(
             !image.isActive(broker) && image.leaderCount(of: broker) == 0,
             "broker \(broker) leads after it was deactivated")

@@ -84,7 +84,7 @@ extension MetadataImage {
         }
         if case .topic(let name) = resource,
             definition.name == Settings.all.minInSyncReplicas.name,
-            let replicas = topic(named: name)?.partitions.first?.settledReplicas.count
+            let replicas = topic(named: name)?.partitions.first?.originalReplicas.count
         {
             return String(Self.minInSyncReplicas(forReplicas: replicas))
         }

@@ -21,21 +21,21 @@ struct PartitionLeaderElection {
     /// A replica that may have lost records, and so leaves the ISR and the ELR.
     var ineligible: NodeID?
     /// A replica that restarted with all its records, unless its disk was rolled back.
-    var unproven: NodeID?
+    var unprovenReplica: NodeID?
     /// Replicas that their brokers can't use.
     var offlineReplicas: [NodeID]
     /// An offline replica that is known to lack committed records.
     ///
     /// It stops being a candidate only if another one is live; the last candidate is kept.
-    var corrupt: NodeID?
+    var corruptReplica: NodeID?
     /// A replica whose disk is full; it goes offline once another replica could lead.
-    var full: NodeID?
+    var fullReplica: NodeID?
     /// The fallback leader, which may lack committed records unless it is in the ELR.
     var choice: LeaderChoice?
     /// Whether a removed replica may have more records than the ISR, so that its log must be kept.
     var mayLeaderLackRecords = false
     /// Elects the preferred replica if it is in the ISR.
-    var prefersFirstReplica = false
+    var electsPreferredReplica = false
     /// Elects again although the leader is in the ISR; it stays there.
     var replacesLeader = false
     /// `nil` leaves the partition pinned or unpinned.
@@ -61,25 +61,25 @@ struct PartitionLeaderElection {
     ) -> (change: PartitionChange, election: Election.Kind?)? {
         // The lists are short, so linear searches are faster than hashing.
         var unusable = offlineReplicas
-        if let full,
+        if let fullReplica,
             (state.isr + state.eligibleLeaderReplicas).contains(where: {
-                $0 != full && isActive($0) && !offlineReplicas.contains($0)
+                $0 != fullReplica && isActive($0) && !offlineReplicas.contains($0)
                     && !state.unprovenReplicas.contains($0)
             })
         {
-            unusable.append(full)
+            unusable.append(fullReplica)
         }
         func canServe(_ replica: NodeID) -> Bool {
             // C3: a fenced broker is not active, so it leaves the ISR and cannot be elected.
             isActive(replica) && !unusable.contains(replica)
         }
         var ineligible = ineligible
-        if let corrupt,
+        if let corruptReplica,
             (state.isr + state.eligibleLeaderReplicas).contains(where: {
-                $0 != corrupt && $0 != ineligible && canServe($0)
+                $0 != corruptReplica && $0 != ineligible && canServe($0)
             })
         {
-            ineligible = corrupt
+            ineligible = corruptReplica
         }
         let wanted = proposedISR ?? state.isr
         var plan = ReplicaPlan(state, newTarget: newTarget)
@@ -100,12 +100,13 @@ struct PartitionLeaderElection {
 
         var leader = state.leader
         var election: Election.Kind?
-        // C16: a leader that can stay gives way only to a broker that is as ready as it is.
+        // C16: an in-sync leader is replaced only by a broker whose readiness rank is at least as good.
         let rankToLead = min(
             leader.flatMap { isr.contains($0) ? readiness.rank(of: $0) : nil } ?? .unproven,
             .unproven)
         // Removing a replica starts a new leader epoch anyway, so the preferred leader takes over at no extra cost.
-        if prefersFirstReplica || (isReassigned && isAnyRemoved), let first = plan.replicas.first,
+        if electsPreferredReplica || (isReassigned && isAnyRemoved),
+            let first = plan.replicas.first,
             first != leader, isr.contains(first), readiness.rank(of: first) <= rankToLead
         {
             leader = first
@@ -145,8 +146,10 @@ struct PartitionLeaderElection {
         // accepted any more.
         if isr != state.isr || proposedISR != nil { change.isr = isr }
         if eligible != state.eligibleLeaderReplicas { change.eligibleLeaderReplicas = eligible }
-        if let unproven, eligible.contains(unproven), !state.unprovenReplicas.contains(unproven) {
-            change.unprovenReplica = unproven
+        if let unprovenReplica, eligible.contains(unprovenReplica),
+            !state.unprovenReplicas.contains(unprovenReplica)
+        {
+            change.unprovenReplica = unprovenReplica
         }
         let offline = plan.replicas.filter(unusable.contains)
         if offline != state.offlineReplicas { change.offlineReplicas = offline }
@@ -183,10 +186,10 @@ private struct ReplicaPlan {
             target = state.targetReplicas
             return
         }
-        let settled = state.settledReplicas
-        adding = newTarget.filter { !settled.contains($0) }
-        replicas = settled + adding
-        target = newTarget == settled ? [] : newTarget
+        let original = state.originalReplicas
+        adding = newTarget.filter { !original.contains($0) }
+        replicas = original + adding
+        target = newTarget == original ? [] : newTarget
     }
 
     /// Completes the reassignment if possible, and returns whether it did.

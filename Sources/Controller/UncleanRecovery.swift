@@ -22,7 +22,7 @@ struct UncleanRecovery: Sendable {
     struct Candidates {
         var candidates: [NodeID]
         /// How many of them must report their log end.
-        var needed: Int
+        var requiredReports: Int
         /// How long to wait, counted from when the first candidate is live.
         var timeout: Duration
     }
@@ -67,7 +67,7 @@ struct UncleanRecovery: Sendable {
             ends[broker] = report.end
         }
         // C9: an unproven replica leads only with the best of enough logs, or after the timeout.
-        if ends.count >= electionCandidates.needed {
+        if ends.count >= electionCandidates.requiredReports {
             return Self.best(of: electionCandidates.candidates, live: Set(live.keys), ends: ends)
         }
         // A candidate that has just returned gets time to report, however long the others have waited.
@@ -116,7 +116,7 @@ extension ControllerState {
         var waiting: Set<TopicPartition> = []
         // After a crash of all brokers there are very many partitions, and few topics.
         var allowsUnclean: [TopicID: Bool] = [:]
-        for id in image.unsettled {
+        for id in image.leaderlessOrWithELR {
             guard let state = image.partition(id), state.leader == nil else { continue }
             let isAllowed =
                 allowsUnclean[id.topic]
@@ -154,11 +154,11 @@ extension ControllerState {
         }
         let startupWait = isEligibleOneStarting ? UncleanRecovery.startupTimeout : .zero
         // A replica that is being added has only a partial log, and the others would truncate to it if it led.
-        let replicas = state.settledReplicas
+        let replicas = state.originalReplicas
         // C10: replicas outside the ELR are candidates only where the topic allows unclean elections.
         if allowsUnclean, liveEligible.isEmpty {
             return .init(
-                candidates: replicas, needed: replicas.count,
+                candidates: replicas, requiredReports: replicas.count,
                 timeout: max(UncleanRecovery.reportTimeout, startupWait))
         }
         // P1: fewer than min ISR replicas may have lost records, so any min ISR of them include a complete log. Min ISR
@@ -166,7 +166,7 @@ extension ControllerState {
         let minISR = image.minInSyncReplicas(
             topic: image.topics[id.topic]?.name ?? "", replicas: replicas.count)
         return .init(
-            candidates: eligible, needed: min(max(2, minISR), eligible.count),
+            candidates: eligible, requiredReports: min(max(2, minISR), eligible.count),
             timeout: max(wait, startupWait))
     }
 

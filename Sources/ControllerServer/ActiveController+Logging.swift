@@ -6,7 +6,7 @@ import Metadata
 
 /// Logs committed changes for operators.
 extension ActiveController {
-    func report(_ records: [MetadataRecord], before: MetadataImage) {
+    func logRecords(_ records: [MetadataRecord], before: MetadataImage) {
         for record in records {
             switch record {
             case .registerBroker(let broker):
@@ -42,7 +42,7 @@ extension ActiveController {
     }
 
     /// Logs every unclean election, the first ten other elections, and a count of the rest.
-    func report(_ elections: [Election]) {
+    func logElections(_ elections: [Election]) {
         // C10: each unclean election is reported with the offset from which committed records are lost.
         for election in elections where election.kind == .unclean {
             logger.warning(

@@ -23,12 +23,13 @@ extension ActiveController {
     /// ended.
     func confirmLeadership(_ complete: @escaping (Failure?) -> Void) {
         guard let leadership, let log = log() else { return complete(notController()) }
-        leadership.lastRead += 1
-        let id = leadership.lastRead
-        leadership.unconfirmed[id] = complete
+        leadership.lastReadID += 1
+        let id = leadership.lastReadID
+        leadership.unconfirmedReads[id] = complete
         log.read { [weak self] result in
             // The read has already failed if the leadership ended meanwhile.
-            guard let self, let complete = leadership.unconfirmed.removeValue(forKey: id) else {
+            guard let self, let complete = leadership.unconfirmedReads.removeValue(forKey: id)
+            else {
                 return
             }
             guard case .success(let offset) = result else { return complete(notController()) }
@@ -49,11 +50,11 @@ extension ActiveController {
     }
 
     func failReads(of ended: Leadership) {
-        let unconfirmed = ended.unconfirmed.sorted { $0.key < $1.key }
+        let unconfirmedReads = ended.unconfirmedReads.sorted { $0.key < $1.key }
         let reads = ended.reads
-        ended.unconfirmed = [:]
+        ended.unconfirmedReads = [:]
         ended.reads = []
-        for (_, complete) in unconfirmed { complete(notController()) }
+        for (_, complete) in unconfirmedReads { complete(notController()) }
         for read in reads { read.complete(notController()) }
     }
 }

@@ -42,7 +42,7 @@ extension ActiveController {
         guard !hasFailed, image.nextOffset > committed.nextOffset else { return }
         committed = image
         committedTimestamp = timestamp
-        onConfigs?(committed)
+        onConfigsChanged?(committed)
     }
 
     /// The metadata level of a new cluster, from this controller's bootstrap records.

@@ -39,8 +39,8 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
         var state: ControllerState
         fileprivate var pending: [Pending] = []
         /// Reads that wait for confirmation of the leadership.
-        var unconfirmed: [UInt64: (Failure?) -> Void] = [:]
-        var lastRead: UInt64 = 0
+        var unconfirmedReads: [UInt64: (Failure?) -> Void] = [:]
+        var lastReadID: UInt64 = 0
         /// Confirmed reads that wait until the image reaches their offset.
         var reads: [(offset: Offset, complete: (Failure?) -> Void)] = []
         /// Whether a balancing plan is being computed.
@@ -87,7 +87,7 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
     /// Called with committed partition leader elections.
     package var onElections: (([Election]) -> Void)?
     /// Called with the committed image when its configs may have changed.
-    package var onConfigs: ((MetadataImage) -> Void)?
+    package var onConfigsChanged: ((MetadataImage) -> Void)?
     /// Called when this controller must stop, because continuing would give a wrong image.
     package var onFailure: ((any Error) -> Void)?
 
@@ -149,7 +149,8 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
 
     /// Returns an error if too many requests are pending.
     func overloadError(_ leadership: Leadership) -> Failure? {
-        let count = leadership.pending.count + leadership.unconfirmed.count + leadership.reads.count
+        let count =
+            leadership.pending.count + leadership.unconfirmedReads.count + leadership.reads.count
         guard count >= Self.maxPending else { return nil }
         return Failure(
             status: .resourceExhausted, code: .throttlingQuotaExceeded,
@@ -187,7 +188,7 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
     private func refuse<Reply: Sendable>(
         _ error: Failure, completion: @escaping (Result<Reply, Failure>) -> Void
     ) {
-        wait(hasRecords: false) { completion(.failure($0 ?? error)) }
+        awaitCommit(hasRecords: false) { completion(.failure($0 ?? error)) }
     }
 
     private func perform<Reply: Sendable>(
@@ -204,7 +205,7 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
                     last = try log.propose(
                         batch.map { $0.encoded() }, epoch: leadership.epoch)
                 }
-                leadership.state.adopt(result)
+                leadership.state.applySpeculatively(result)
                 invariant(
                     leadership.state.image.nextOffset == last.map { $0 + 1 },
                     "the speculative image ends at \(leadership.state.image.nextOffset), but the last appended offset is "
@@ -217,7 +218,7 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
                     // The leadership is ending. The batches already appended may still be committed.
                     logger.debug(
                         "metadata change was only partly appended", metadata: ["after": "\(last)"])
-                    return completion(.failure(interrupted(hasRecords: true)))
+                    return completion(.failure(leadershipLostError(hasRecords: true)))
                 }
                 if case .batchTooLarge = error {
                     logger.error("metadata change is too large", metadata: ["error": "\(error)"])
@@ -227,9 +228,9 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
                 return completion(.failure(notController()))
             }
         }
-        wait(hasRecords: !result.isEmpty) { [weak self] error in
+        awaitCommit(hasRecords: !result.isEmpty) { [weak self] error in
             if let error { return completion(.failure(error)) }
-            self?.report(result.elections)
+            self?.logElections(result.elections)
             if !result.elections.isEmpty { self?.onElections?(result.elections) }
             completion(.success(result.reply))
         }
@@ -238,9 +239,9 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
     /// Calls `complete` once all records behind the speculative image are committed.
     ///
     /// R23: commit before effect. Command results wait here, so nothing uncommitted leaves the controller.
-    private func wait(hasRecords: Bool, _ complete: @escaping (Failure?) -> Void) {
+    private func awaitCommit(hasRecords: Bool, _ complete: @escaping (Failure?) -> Void) {
         // The leadership may have ended while its last record was being appended.
-        guard let leadership else { return complete(interrupted(hasRecords: hasRecords)) }
+        guard let leadership else { return complete(leadershipLostError(hasRecords: hasRecords)) }
         let end = leadership.state.image.nextOffset
         if end <= committed.nextOffset, leadership.pending.isEmpty {
             complete(nil)
@@ -330,9 +331,9 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
         image.advance(to: batch.nextOffset, epoch: batch.epoch)
         committed = image
         committedTimestamp = batch.appendTimestamp
-        if hasConfigs { onConfigs?(committed) }
+        if hasConfigs { onConfigsChanged?(committed) }
         guard let leadership else { return }
-        report(records, before: before)
+        logRecords(records, before: before)
         let due = leadership.pending.prefix { $0.end <= committed.nextOffset }
         leadership.pending.removeFirst(due.count)
         for pending in due { pending.complete(nil) }
@@ -376,7 +377,7 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
                 image: committed, options: options, now: SystemClock.now,
                 generator: SeededGenerator(seed: .random(in: .min ... .max))))
         submit { state, _ in
-            state.takeOver()
+            state.activate()
         } completion: { _ in
         }
         onActive?()
@@ -389,13 +390,13 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
         leadership = nil
         logger.info("no longer the active controller", metadata: ["epoch": "\(epoch)"])
         for pending in ended.pending {
-            pending.complete(interrupted(hasRecords: pending.hasRecords))
+            pending.complete(leadershipLostError(hasRecords: pending.hasRecords))
         }
         failReads(of: ended)
     }
 
     /// Returns the error for a command whose leadership ended before its records were known to be committed.
-    private func interrupted(hasRecords: Bool) -> Failure {
+    private func leadershipLostError(hasRecords: Bool) -> Failure {
         guard hasRecords else { return notController() }
         return Failure(
             .requestTimedOut,

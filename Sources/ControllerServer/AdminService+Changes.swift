@@ -29,14 +29,16 @@ extension AdminService {
                 let timeline = Timeline(image: image, deletedNames: controller.deletedNames.byID)
                 let start = try readPage(from: nil, maxRecords: 0).logStartOffset
                 let offsets = start..<max(start, min(before, image.nextOffset))
-                if let last = lastChanges, last.offsets == offsets, last.limit == limit {
+                if let last = cachedChanges, last.offsets == offsets, last.limit == limit {
                     return call.succeed(last.page)
                 }
                 runSerially(call) { () async throws(Failure) in
-                    let page = try await self.fill(timeline, from: offsets, limit: limit)
+                    let page = try await self.buildPage(timeline, from: offsets, limit: limit)
                     // A cancelled scan is incomplete, and must not be cached.
                     guard !Task.isCancelled else { return page }
-                    self.controller.eventLoop.execute { self.lastChanges = (offsets, limit, page) }
+                    self.controller.eventLoop.execute {
+                        self.cachedChanges = (offsets, limit, page)
+                    }
                     return page
                 }
             } catch {
@@ -45,7 +47,7 @@ extension AdminService {
         }
     }
 
-    private func fill(
+    private func buildPage(
         _ timeline: Timeline, from offsets: Range<Offset>, limit: Int
     ) async throws(Failure) -> ChangesPage {
         var timeline = timeline

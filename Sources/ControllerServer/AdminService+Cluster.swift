@@ -24,7 +24,9 @@ extension AdminService {
     }
 
     func unregisterBroker(_ broker: NodeID, _ call: ServiceCall<Void>) {
-        decide(call) { state, now throws(Failure) in try state.unregisterBroker(broker, now: now) }
+        submitCommand(call) { state, now throws(Failure) in
+            try state.unregisterBroker(broker, now: now)
+        }
     }
 }
 

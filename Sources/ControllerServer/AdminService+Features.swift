@@ -22,7 +22,7 @@ extension AdminService {
         _ updates: [FeatureUpdate], validateOnly: Bool, _ call: ServiceCall<[FeatureDescription]>
     ) {
         let reported = quorum.reportedLevels
-        decide(call, validateOnly: validateOnly) { state, _ throws(Failure) in
+        submitCommand(call, validateOnly: validateOnly) { state, _ throws(Failure) in
             try state.updateFeatures(updates, reported: reported, saltKey: .random(count: 32))
         }
     }

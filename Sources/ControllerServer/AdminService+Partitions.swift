@@ -7,7 +7,7 @@ extension AdminService {
         _ requests: [ReassignmentRequest], validateOnly: Bool,
         _ call: ServiceCall<[ReassignmentOutcome]>
     ) {
-        decide(call, validateOnly: validateOnly) { state, now throws(Failure) in
+        submitCommand(call, validateOnly: validateOnly) { state, now throws(Failure) in
             let result = try state.reassign(requests)
             if !validateOnly, result.reply.contains(where: { $0.failure == nil }) {
                 state.pauseAfterManualMove(now: now)
@@ -17,6 +17,6 @@ extension AdminService {
     }
 
     func electLeaders(_ request: ElectionRequest, _ call: ServiceCall<[ElectionOutcome]>) {
-        decide(call) { state, _ throws(Failure) in try state.electLeaders(request) }
+        submitCommand(call) { state, _ throws(Failure) in try state.electLeaders(request) }
     }
 }

@@ -19,8 +19,8 @@ package final class AdminService: @unchecked Sendable {
     package var processProblems: () -> [String] = { [] }
     package var limitRejections: LimitRejections?
     /// The last response of `describeChanges`, which consoles poll; committed records never change.
-    var lastChanges: (offsets: Range<Offset>, limit: Int, page: ChangesPage)?
-    private var lastWork: Task<Void, Never>?
+    var cachedChanges: (offsets: Range<Offset>, limit: Int, page: ChangesPage)?
+    private var lastSerialTask: Task<Void, Never>?
 
     package init(
         clusterID: String, local: NodeID, controller: ActiveController, quorum: any QuorumControl,
@@ -48,7 +48,7 @@ package final class AdminService: @unchecked Sendable {
     func notController() -> Failure { controller.notController() }
 
     /// Runs `command` and responds once its records are committed; with `validateOnly` it writes nothing.
-    func decide<Output>(
+    func submitCommand<Output>(
         _ call: ServiceCall<Output>, validateOnly: Bool = false,
         _ command: (inout ControllerState, MonotonicTime) throws(Failure) ->
             ControllerResult<Output>
@@ -79,8 +79,8 @@ package final class AdminService: @unchecked Sendable {
         _ call: ServiceCall<Output>, _ work: @escaping @Sendable () async throws(Failure) -> Output
     ) {
         guard !call.isFinished else { return }
-        let task = Task.detached { [lastWork] in
-            await lastWork?.value
+        let task = Task.detached { [lastSerialTask] in
+            await lastSerialTask?.value
             guard !Task.isCancelled else { return }
             do throws(Failure) {
                 call.succeed(try await work())
@@ -88,7 +88,7 @@ package final class AdminService: @unchecked Sendable {
                 call.fail(error)
             }
         }
-        lastWork = task
+        lastSerialTask = task
         call.whenCancelled { task.cancel() }
     }
 
@@ -99,7 +99,7 @@ package final class AdminService: @unchecked Sendable {
         _ topic: NewTopic, validateOnly: Bool, _ call: ServiceCall<CreatedTopic>
     ) {
         var topic = topic
-        topic.owner = call.caller.principal.asOwner
+        topic.owner = call.caller.principal.asQuotaOwner
         controller.submit { state, _ throws(Failure) in
             let result = try state.createTopic(topic)
             return validateOnly ? state.validateOnly(result) : result
@@ -117,11 +117,11 @@ package final class AdminService: @unchecked Sendable {
     func createPartitions(
         _ growth: TopicGrowth, validateOnly: Bool, _ call: ServiceCall<GrownTopic>
     ) {
-        let part: ServiceCall<GrownTopic> = call.part { [self] result in
+        let part: ServiceCall<GrownTopic> = call.childCall { [self] result in
             if !validateOnly { reportLimit(result) }
             call.complete(result)
         }
-        decide(part, validateOnly: validateOnly) { state, _ throws(Failure) in
+        submitCommand(part, validateOnly: validateOnly) { state, _ throws(Failure) in
             try state.createPartitions(growth)
         }
     }
@@ -132,7 +132,7 @@ package final class AdminService: @unchecked Sendable {
     }
 
     func deleteTopic(named name: String, id: TopicID?, _ call: ServiceCall<TopicID>) {
-        decide(call) { state, _ throws(Failure) in
+        submitCommand(call) { state, _ throws(Failure) in
             // A forwarded request is not authorized again, and the forwarding node may allow deletions.
             try authorizer.requireTopicDeletionEnabled()
             return try state.deleteTopic(named: name, id: id)
@@ -143,7 +143,7 @@ package final class AdminService: @unchecked Sendable {
     func restoreTopic(
         _ topic: LostTopic, validateOnly: Bool, _ call: ServiceCall<RestoredTopic>
     ) {
-        decide(call, validateOnly: validateOnly) { state, _ throws(Failure) in
+        submitCommand(call, validateOnly: validateOnly) { state, _ throws(Failure) in
             try state.restoreTopic(topic)
         }
     }
@@ -156,7 +156,7 @@ package final class AdminService: @unchecked Sendable {
         isForced: Bool,
         _ call: ServiceCall<Void>
     ) {
-        decide(call, validateOnly: validateOnly) { state, _ throws(Failure) in
+        submitCommand(call, validateOnly: validateOnly) { state, _ throws(Failure) in
             let result = try state.alterConfigs(
                 of: resource, alterations, isForced: isForced, controllers: quorumReplicas)
             // C19: unless forced, a config change must not take a writable partition below min ISR.

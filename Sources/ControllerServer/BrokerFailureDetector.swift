@@ -61,7 +61,7 @@ package final class BrokerFailureDetector: @unchecked Sendable {
             return
         }
         connections[broker] = connection
-        link.whenConnectionEnds { [weak self] in self?.ended(connection, of: broker) }
+        link.whenConnectionEnds { [weak self] in self?.connectionClosed(connection, of: broker) }
     }
 
     /// Probes every active broker that has not contacted this controller yet.
@@ -79,7 +79,7 @@ package final class BrokerFailureDetector: @unchecked Sendable {
         connections = [:]
     }
 
-    private func ended(_ connection: Connection, of broker: NodeID) {
+    private func connectionClosed(_ connection: Connection, of broker: NodeID) {
         // The broker may have reconnected meanwhile.
         guard !isStopped, connections[broker]?.id == connection.id else { return }
         connections[broker] = nil

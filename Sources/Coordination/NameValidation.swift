@@ -8,10 +8,10 @@ private let maxNameBytes = 1_024
 /// The cost of a long group id or transactional id, which is repeated for each offset, member or partition.
 extension String {
     /// The bytes that each repetition is charged in addition to the usual estimates (X5).
-    package var excessBytes: Int { Swift.max(0, utf8.count - 255) }
+    package var longIDOverhead: Int { Swift.max(0, utf8.count - 255) }
 
     /// X4: the most repetitions in one request or group; Kafka limits them by the size of a record batch.
-    package var maxRepetitions: Int { excessBytes == 0 ? .max : (4 << 20) / excessBytes }
+    package var maxRepetitions: Int { longIDOverhead == 0 ? .max : (4 << 20) / longIDOverhead }
 
     /// - Parameter items: what repeats this id, in the plural.
     /// - Throws: a failure with `code` if `count` exceeds `maxRepetitions`.

@@ -37,7 +37,7 @@ package struct StateAccounts: Sendable {
     ) throws(Failure) {
         guard growth > 0 else { return }
         let account = accounts[name] ?? Account()
-        let owner = caller?.asOwner ?? account.owner
+        let owner = caller?.asQuotaOwner ?? account.owner
         try quota?.check(
             growth, adopting: owner == account.owner ? 0 : account.bytes, isNew: isNew,
             mayOverdraw: mayOverdraw, for: owner,

@@ -28,14 +28,14 @@ package final class StateQuota: Sendable {
     private struct Usage {
         var limit: Limit
         var byPrincipal: [Principal: Int] = [:]
-        /// The sum of `counted(of:)`.
-        var counted = 0
+        /// The sum of `countedBytes(of:)`.
+        var totalCountedBytes = 0
 
         /// Returns the bytes of a principal that count against the broker's limit.
         ///
         /// X5: a failover can push a principal over its own limit, and that must not block others. `User:ANONYMOUS`
         /// counts in full, because it inherits all state without a stored owner.
-        func counted(of principal: Principal) -> Int {
+        func countedBytes(of principal: Principal) -> Int {
             let bytes = byPrincipal[principal] ?? 0
             return principal == .anonymous ? bytes : min(bytes, limit.bytes(of: principal))
         }
@@ -45,20 +45,20 @@ package final class StateQuota: Sendable {
     package let setting: String
     /// A plural noun for the state, such as "groups".
     package let subject: String
-    private let keepsReserve: Bool
+    private let reservesHeadroom: Bool
     private let onRejection: @Sendable (Failure) -> Void
     // A lock, because coordinators and replicas live on different event loops.
     private let usage: Mutex<Usage>
 
-    /// - Parameter keepsReserve: rejects new entities at two thirds of the limit. The rest is reserved for existing
+    /// - Parameter reservesHeadroom: rejects new entities at two thirds of the limit. The rest is reserved for existing
     ///   entities and for the state taken over when one of three brokers fails.
     package init(
-        _ subject: String, setting: String, limit: Limit, keepsReserve: Bool = false,
+        _ subject: String, setting: String, limit: Limit, reservesHeadroom: Bool = false,
         onRejection: @escaping @Sendable (Failure) -> Void = { _ in }
     ) {
         self.subject = subject
         self.setting = setting
-        self.keepsReserve = keepsReserve
+        self.reservesHeadroom = reservesHeadroom
         self.onRejection = onRejection
         usage = Mutex(Usage(limit: limit))
     }
@@ -73,7 +73,8 @@ package final class StateQuota: Sendable {
         usage.withLock { usage in
             guard usage.limit != limit else { return }
             usage.limit = limit
-            usage.counted = usage.byPrincipal.keys.map(usage.counted(of:)).reduce(0, +)
+            usage.totalCountedBytes = usage.byPrincipal.keys.map(usage.countedBytes(of:)).reduce(
+                0, +)
         }
     }
 
@@ -81,9 +82,11 @@ package final class StateQuota: Sendable {
     package func add(_ bytes: Int, to principal: Principal) {
         guard bytes != 0 else { return }
         usage.withLock { usage in
-            let (before, sum) = (usage.counted(of: principal), usage.byPrincipal[principal] ?? 0)
+            let (before, sum) = (
+                usage.countedBytes(of: principal), usage.byPrincipal[principal] ?? 0
+            )
             usage.byPrincipal[principal] = sum + bytes == 0 ? nil : sum + bytes
-            usage.counted += usage.counted(of: principal) - before
+            usage.totalCountedBytes += usage.countedBytes(of: principal) - before
         }
     }
 
@@ -102,9 +105,9 @@ package final class StateQuota: Sendable {
         let (ownLimit, allLimit) = (limit.bytes(of: principal), limit.bytes)
         let factor = mayOverdraw ? 2 : 1
         let reason: String
-        if all + growth > factor * usable(allLimit, isNew: isNew) {
+        if all + growth > factor * rejectionThreshold(allLimit, isNew: isNew) {
             reason = describe(all, of: nil, limit: allLimit)
-        } else if own + adopted + growth > factor * usable(ownLimit, isNew: isNew) {
+        } else if own + adopted + growth > factor * rejectionThreshold(ownLimit, isNew: isNew) {
             reason = describe(own, of: principal, limit: ownLimit)
         } else {
             return
@@ -127,9 +130,11 @@ package final class StateQuota: Sendable {
     /// A finding for `millrace cluster health` once usage reaches 90% of the rejection threshold.
     package var problem: String? {
         let usage = usage.withLock { $0 }
-        let isNear = { (used: Int, limit: Int) in used >= self.usable(limit, isNew: true) / 10 * 9 }
-        if isNear(usage.counted, usage.limit.bytes) {
-            return describe(usage.counted, of: nil, limit: usage.limit.bytes)
+        let isNear = { (used: Int, limit: Int) in
+            used >= self.rejectionThreshold(limit, isNew: true) / 10 * 9
+        }
+        if isNear(usage.totalCountedBytes, usage.limit.bytes) {
+            return describe(usage.totalCountedBytes, of: nil, limit: usage.limit.bytes)
         }
         return usage.byPrincipal.filter { isNear($1, usage.limit.bytes(of: $0)) }
             .max { ($0.value, $0.key.name) < ($1.value, $1.key.name) }
@@ -137,17 +142,18 @@ package final class StateQuota: Sendable {
     }
 
     private func snapshot(of principal: Principal) -> (Limit, own: Int, all: Int) {
-        usage.withLock { ($0.limit, $0.byPrincipal[principal] ?? 0, $0.counted) }
+        usage.withLock { ($0.limit, $0.byPrincipal[principal] ?? 0, $0.totalCountedBytes) }
     }
 
-    private func usable(_ limit: Int, isNew: Bool) -> Int {
-        isNew && keepsReserve ? limit / 3 * 2 : limit
+    private func rejectionThreshold(_ limit: Int, isNew: Bool) -> Int {
+        isNew && reservesHeadroom ? limit / 3 * 2 : limit
     }
 
     private func describe(_ used: Int, of principal: Principal?, limit: Int) -> String {
         let owner = principal.map { " of \($0)" } ?? ""
         let reserve =
-            keepsReserve ? ", and new ones are rejected at \(usable(limit, isNew: true))" : ""
+            reservesHeadroom
+            ? ", and new ones are rejected at \(rejectionThreshold(limit, isNew: true))" : ""
         let settings = principal == nil ? setting : "\(setting) or max.percent.per.principal"
         return "the \(subject)\(owner) use \(used) of \(limit) bytes at this broker\(reserve); "
             + "reduce their number, or raise \(settings)"
@@ -156,7 +162,7 @@ package final class StateQuota: Sendable {
 
 extension Principal {
     /// The principal with its name truncated, because an owner is repeated in every record.
-    package var asOwner: Principal {
+    package var asQuotaOwner: Principal {
         guard name.utf8.count > 200 else { return self }
         return Principal(name: String(String.UnicodeScalarView(name.unicodeScalars.prefix(200))))
     }

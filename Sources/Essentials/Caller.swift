@@ -78,7 +78,7 @@ package struct Principal: Sendable, Hashable, Comparable, CustomStringConvertibl
     package static let node = Principal(name: "(node)")
 
     /// Whether a user may have this name: it is not reserved in ACLs or logs.
-    package var isOrdinary: Bool {
+    package var isValidUserName: Bool {
         !name.isEmpty && name != "*" && self != .anonymous && self != .node
     }
 

@@ -1,4 +1,4 @@
-/// The name a failure carries on the wire: Kafka's protocol error codes, for those Millrace uses.
+/// The Kafka protocol error codes that Millrace uses.
 package enum ErrorCode: Int16, Sendable, CaseIterable, Hashable {
     case unknownServerError = -1
     case offsetOutOfRange = 1

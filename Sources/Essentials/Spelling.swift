@@ -2,7 +2,7 @@
 ///
 /// - Returns: `nil` if no known name is close.
 package func nearest(to name: String, among known: some Sequence<String>) -> String? {
-    guard name.utf8.count <= maxLetters else { return nil }
+    guard name.utf8.count <= maxNameBytes else { return nil }
     let limit = 1 + name.utf8.count / 5
     // Words whose lengths differ by more than the limit need more edits than that.
     let close = known.filter { abs($0.utf8.count - name.utf8.count) <= limit }.map {
@@ -17,8 +17,8 @@ package func nearest(to name: String, among known: some Sequence<String>) -> Str
         .min { ($0.utf8.count, $0) < ($1.utf8.count, $1) }
 }
 
-/// A longer name is untrusted input, and no misspelling of a known one.
-private let maxLetters = 300
+/// A longer name cannot be a typo of a known one, and would be expensive to compare.
+private let maxNameBytes = 300
 
 /// Counts the insertions, deletions, substitutions and transpositions between two words, ignoring case.
 func editDistance(_ left: String, _ right: String) -> Int {

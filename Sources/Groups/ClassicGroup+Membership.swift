@@ -49,19 +49,20 @@ extension ClassicGroup {
         try request.check(context)
         let (id, instance) = (request.id.member, request.id.instance)
         if !id.isEmpty { try checkInstance(id, instance) }
-        let known = id.isEmpty ? instance.flatMap { instances[$0] } : members[id].map { _ in id }
-        try checkProtocols(request, without: known)
-        try checkSize(request, without: known)
-        if let known, var member = members[known] {
+        let existingID =
+            id.isEmpty ? instance.flatMap { memberIDsByInstance[$0] } : members[id].map { _ in id }
+        try checkProtocols(request, without: existingID)
+        try checkSize(request, without: existingID)
+        if let existingID, var member = members[existingID] {
             let before = member.footprint
             request.update(&member)
             try context.admit(member.footprint - before, to: name)
         }
-        if let known, id.isEmpty {
-            return replaceStatic(known, by: request, call, &context)
+        if let existingID, id.isEmpty {
+            return replaceStatic(existingID, by: request, call, &context)
         }
-        if let known {
-            return rejoin(known, request, call, &context)
+        if let existingID {
+            return rejoin(existingID, request, call, &context)
         }
         guard id.isEmpty || pendingMembers.contains(id) else { throw .unknownMember(id, of: name) }
         if id.isEmpty {
@@ -117,7 +118,7 @@ extension ClassicGroup {
     }
 
     private func checkInstance(_ id: String, _ instance: String?) throws(Failure) {
-        guard let instance, let holder = instances[instance], holder != id else { return }
+        guard let instance, let holder = memberIDsByInstance[instance], holder != id else { return }
         throw .fencedInstance(instance, of: name)
     }
 
@@ -126,7 +127,7 @@ extension ClassicGroup {
         _ id: String, _ call: PendingRequestID, _ context: inout StepContext
     ) {
         context.deadlines.cancel(.session(memberName(id)))
-        if let superseded = joins.updateValue(call, forKey: id) {
+        if let superseded = parkedJoins.updateValue(call, forKey: id) {
             let reason = Failure(.rebalanceInProgress, "member '\(id)' has resent JoinGroup")
             context.output.responses.append((superseded, .failure(reason)))
         }
@@ -219,12 +220,12 @@ extension ClassicGroup {
             throw .rebalancing(name)
         case .stable:
             renewSession(of: id, &context)
-            context.output.responses.append((call, .success(synced(id))))
+            context.output.responses.append((call, .success(syncResponse(id))))
         case .completing:
             if id == info.leader { try context.admit(growth(by: request.assignments), to: name) }
             // A parked SyncGroup blocks the member's heartbeats, so suspend its session.
             context.deadlines.cancel(.session(memberName(id)))
-            if let superseded = syncs.updateValue(call, forKey: id) {
+            if let superseded = parkedSyncs.updateValue(call, forKey: id) {
                 context.output.responses.append((superseded, .failure(.rebalancing(name))))
             }
             if id == info.leader { assign(request.assignments, &context) }
@@ -250,14 +251,14 @@ extension ClassicGroup {
         isMetadataChanged = true
         phase = .stable
         context.deadlines.cancel(.phase(group: name))
-        for (id, call) in syncs.sorted(by: { $0.key < $1.key }) {
-            context.output.responses.append((call, .success(synced(id))))
+        for (id, call) in parkedSyncs.sorted(by: { $0.key < $1.key }) {
+            context.output.responses.append((call, .success(syncResponse(id))))
             renewSession(of: id, &context)
         }
-        syncs = [:]
+        parkedSyncs = [:]
     }
 
-    private func synced(_ id: String) -> GroupResponse {
+    private func syncResponse(_ id: String) -> GroupResponse {
         .classicSynced(
             ClassicSyncResponse(
                 protocolType: protocolInfo.protocolType, protocolName: protocolInfo.protocolName,
@@ -268,7 +269,7 @@ extension ClassicGroup {
         _ id: ClassicMemberID, _ context: inout StepContext
     ) throws(Failure) -> GroupResponse {
         try check(id)
-        if !isWaiting(id.member) { renewSession(of: id.member, &context) }
+        if !hasParkedRequest(id.member) { renewSession(of: id.member, &context) }
         switch phase {
         case .empty, .initialDelay, .preparing: throw .rebalancing(name)
         case .completing, .stable: return .done
@@ -276,7 +277,9 @@ extension ClassicGroup {
     }
 
     /// Returns whether the member has a parked request, and therefore cannot send heartbeats.
-    private func isWaiting(_ id: String) -> Bool { joins[id] != nil || syncs[id] != nil }
+    private func hasParkedRequest(_ id: String) -> Bool {
+        parkedJoins[id] != nil || parkedSyncs[id] != nil
+    }
 
     /// G4: rejects unknown members and stale generations.
     ///
@@ -312,7 +315,7 @@ extension ClassicGroup {
         _ request: OffsetCommitRequest, isTransactional: Bool, _ context: inout StepContext
     ) throws(Failure) {
         if request.member.isEmpty, request.epoch < 0 {
-            guard members.isEmpty else { throw .onlyMembersCommit(name, count: members.count) }
+            guard members.isEmpty else { throw .commitByNonMember(name, count: members.count) }
             return
         }
         try check(
@@ -320,6 +323,6 @@ extension ClassicGroup {
                 group: name, member: request.member, instance: request.instance,
                 generation: request.epoch))
         guard phase != .completing || isTransactional else { throw .rebalancing(name) }
-        if !isWaiting(request.member) { renewSession(of: request.member, &context) }
+        if !hasParkedRequest(request.member) { renewSession(of: request.member, &context) }
     }
 }

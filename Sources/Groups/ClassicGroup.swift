@@ -12,7 +12,7 @@ import Essentials
 /// - `completing`: waits for the leader's assignment.
 /// - `stable`: the assignment is known.
 ///
-/// Parked requests are kept in `joins` and `syncs`.
+/// Parked requests are kept in `parkedJoins` and `parkedSyncs`.
 struct ClassicGroup: Sendable {
     enum Phase: Equatable, Sendable {
         case empty
@@ -29,9 +29,9 @@ struct ClassicGroup: Sendable {
     /// A member's epoch is the generation it last joined.
     var members: [String: GroupMember] = [:]
     /// Member ids by instance id.
-    var instances: [String: String] = [:]
-    var joins: [String: PendingRequestID] = [:]
-    var syncs: [String: PendingRequestID] = [:]
+    var memberIDsByInstance: [String: String] = [:]
+    var parkedJoins: [String: PendingRequestID] = [:]
+    var parkedSyncs: [String: PendingRequestID] = [:]
     /// Member ids issued to clients that have not yet joined with them (KIP-394).
     var pendingMembers: Set<String> = []
 
@@ -87,7 +87,7 @@ struct ClassicGroup: Sendable {
 
     /// Fails all parked requests with `REBALANCE_IN_PROGRESS`, before the group is converted or removed.
     func failParkedRequests(_ context: inout StepContext) {
-        for calls in [joins, syncs] {
+        for calls in [parkedJoins, parkedSyncs] {
             for (_, call) in calls.sorted(by: { $0.key < $1.key }) {
                 context.output.responses.append((call, .failure(.rebalancing(name))))
             }
@@ -132,9 +132,11 @@ struct ClassicGroup: Sendable {
     mutating func insert(_ id: String, _ new: GroupMember) {
         var member = new
         // G7: one member per instance id. Only a corrupt log has a duplicate.
-        if let instance = member.instance, instances[instance] != nil { member.instance = nil }
+        if let instance = member.instance, memberIDsByInstance[instance] != nil {
+            member.instance = nil
+        }
         members[id] = member
-        if let instance = member.instance { instances[instance] = id }
+        if let instance = member.instance { memberIDsByInstance[instance] = id }
         metadata.emptySince = 0
     }
 
@@ -142,11 +144,13 @@ struct ClassicGroup: Sendable {
     mutating func remove(_ id: String, because reason: Failure, _ context: inout StepContext) {
         pendingMembers.remove(id)
         context.deadlines.cancel(.session(memberName(id)))
-        for call in [joins.removeValue(forKey: id), syncs.removeValue(forKey: id)] {
+        for call in [parkedJoins.removeValue(forKey: id), parkedSyncs.removeValue(forKey: id)] {
             if let call { context.output.responses.append((call, .failure(reason))) }
         }
         guard let member = members.removeValue(forKey: id) else { return }
-        if let instance = member.instance, instances[instance] == id { instances[instance] = nil }
+        if let instance = member.instance, memberIDsByInstance[instance] == id {
+            memberIDsByInstance[instance] = nil
+        }
         changedMembers.insert(id)
     }
 
@@ -178,11 +182,11 @@ struct ClassicGroup: Sendable {
     /// Enters the `preparing` phase, in which all members must rejoin.
     mutating func prepareRebalance(_ context: inout StepContext) {
         let reason = Failure.rebalancing(name)
-        for (id, call) in syncs.sorted(by: { $0.key < $1.key }) {
+        for (id, call) in parkedSyncs.sorted(by: { $0.key < $1.key }) {
             context.output.responses.append((call, .failure(reason)))
             renewSession(of: id, &context)
         }
-        syncs = [:]
+        parkedSyncs = [:]
         // G8: the group must become stable again, so record that the assignment is stale. Otherwise the next
         // coordinator would load a stable group in which a removed member's partitions have no owner.
         if metadata.assignmentEpoch == metadata.epoch, metadata.epoch > 0 {
@@ -200,7 +204,7 @@ struct ClassicGroup: Sendable {
     }
 
     mutating func completeIfAllHaveJoined(_ context: inout StepContext) {
-        let isComplete = joins.count == members.count && pendingMembers.isEmpty
+        let isComplete = parkedJoins.count == members.count && pendingMembers.isEmpty
         switch phase {
         case .preparing where isComplete: completeJoin(&context)
         case .initialDelay where members.isEmpty && pendingMembers.isEmpty: completeJoin(&context)
@@ -215,7 +219,7 @@ struct ClassicGroup: Sendable {
         case .completing:
             // The leader sent no assignment: remove the members that have not synced.
             for id in members.keys.sorted()
-            where syncs[id] == nil && members[id]?.epoch == metadata.epoch {
+            where parkedSyncs[id] == nil && members[id]?.epoch == metadata.epoch {
                 remove(id, because: .unknownMember(id, of: name), &context)
             }
             prepareRebalance(&context)
@@ -228,10 +232,11 @@ struct ClassicGroup: Sendable {
     private mutating func completeJoin(_ context: inout StepContext) {
         context.deadlines.cancel(.phase(group: name))
         // A static member is removed only when its session expires.
-        for id in members.keys.sorted() where joins[id] == nil && members[id]?.instance == nil {
+        for id in members.keys.sorted() where parkedJoins[id] == nil && members[id]?.instance == nil
+        {
             remove(id, because: .unknownMember(id, of: name), &context)
         }
-        guard !joins.isEmpty || members.isEmpty else {
+        guard !parkedJoins.isEmpty || members.isEmpty else {
             phase = .preparing
             return waitForMembers(&context)
         }
@@ -249,13 +254,15 @@ struct ClassicGroup: Sendable {
         waitForMembers(&context)
         let assignor = preferredProtocol
         metadata.classic?.protocolName = assignor
-        if joins[protocolInfo.leader] == nil { metadata.classic?.leader = joins.keys.min() ?? "" }
-        for (id, call) in joins.sorted(by: { $0.key < $1.key }) {
+        if parkedJoins[protocolInfo.leader] == nil {
+            metadata.classic?.leader = parkedJoins.keys.min() ?? ""
+        }
+        for (id, call) in parkedJoins.sorted(by: { $0.key < $1.key }) {
             members[id]?.epoch = metadata.epoch
             renewSession(of: id, &context)
             context.output.responses.append((call, .success(.classicJoined(joinResponse(id)))))
         }
-        joins = [:]
+        parkedJoins = [:]
     }
 
     /// Returns a member's JoinGroup response for the current generation.

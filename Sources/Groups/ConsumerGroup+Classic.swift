@@ -37,7 +37,7 @@ extension ConsumerGroup {
             }
             member.assigned = Set(assignment, topics)
             member.target = member.assigned
-            member.knownEpoch = member.epoch
+            member.acknowledgedEpoch = member.epoch
             insert(id, member)
         }
         assignmentBytes = targetOwners.count * Footprint.partition
@@ -64,7 +64,9 @@ extension ConsumerGroup {
         let classic = members.filter(\.value.isClassic).sorted { $0.key < $1.key }
         var isNew = false
         // Assignments come first: a partition owned at join time may have been reassigned since.
-        for partitions in [\GroupMember.sentPartitions, \GroupMember.partitionsAtJoin] {
+        for partitions in [
+            \GroupMember.classicAssignedPartitions, \GroupMember.ownedPartitionsAtJoin,
+        ] {
             for (id, member) in classic {
                 let kept = Set(member[keyPath: partitions], context.topics).filter {
                     owners[$0] == nil
@@ -106,7 +108,7 @@ extension ConsumerGroup {
                     + "'consumer' can join it")
         }
         let (id, instance) = (request.id.member, request.id.instance)
-        if let instance, let holder = instances[instance], holder != id, !id.isEmpty {
+        if let instance, let holder = memberIDsByInstance[instance], holder != id, !id.isEmpty {
             throw .fencedInstance(instance, of: name)
         }
         let new = id.isEmpty ? context.newMemberID(for: request.client) : id
@@ -128,7 +130,7 @@ extension ConsumerGroup {
         member.assigned.formIntersection(owned)
         member.revoking.formIntersection(owned)
         try checkGrowth(to: member, from: predecessor.flatMap { members[$0] }, &context)
-        admit(new, member, after: predecessor, &context)
+        addMember(new, member, after: predecessor, &context)
         renewSession(of: new, &context)
         if !member.revoking.isEmpty { awaitRejoin(of: new, &context) }
         return ClassicJoinResponse(
@@ -185,12 +187,12 @@ extension ConsumerGroup {
 
 extension GroupMember {
     /// The latest assignment of a classic member, which it may not have received yet.
-    var sentPartitions: [ConsumerProtocol.Partitions] {
+    var classicAssignedPartitions: [ConsumerProtocol.Partitions] {
         (try? ConsumerProtocol.assignment(classicAssignment)) ?? []
     }
 
     /// The partitions that the member owned at its last join and may not have revoked yet.
-    var partitionsAtJoin: [ConsumerProtocol.Partitions] {
+    var ownedPartitionsAtJoin: [ConsumerProtocol.Partitions] {
         classicSubscription?.owned ?? []
     }
 

@@ -33,7 +33,7 @@ extension ConsumerGroup {
         member.isTemporarilyAbsent = false
 
         try checkGrowth(to: member, from: predecessor.flatMap { members[$0] }, &context)
-        admit(id, member, after: predecessor, &context)
+        addMember(id, member, after: predecessor, &context)
         return id
     }
 
@@ -66,8 +66,8 @@ extension ConsumerGroup {
         guard !text.isEmpty, !subscriptions.keys.contains(where: { $0.pattern == text }) else {
             return
         }
-        let known = subscriptions.values.reduce(0) { $0 + ($1.pattern?.cost ?? 0) }
-        guard try TopicPattern(text).cost + known <= PatternParser.maxInstructions else {
+        let existingCost = subscriptions.values.reduce(0) { $0 + ($1.pattern?.cost ?? 0) }
+        guard try TopicPattern(text).cost + existingCost <= PatternParser.maxInstructions else {
             throw Failure(
                 .invalidRegularExpression,
                 "the topic patterns of group '\(name)' are too many or too long; use the same "
@@ -76,7 +76,7 @@ extension ConsumerGroup {
     }
 
     /// Inserts a joining member, replacing its predecessor if it has one.
-    mutating func admit(
+    mutating func addMember(
         _ id: String, _ member: GroupMember, after predecessor: String?,
         _ context: inout StepContext
     ) {
@@ -87,7 +87,7 @@ extension ConsumerGroup {
         insert(id, member)
         if old.map({ $0.needsReassignment(toBecome: member) }) ?? true { bumpEpoch() }
         bumpEpoch(of: id)
-        if let epoch = members[id]?.epoch { members[id]?.knownEpoch = epoch }
+        if let epoch = members[id]?.epoch { members[id]?.acknowledgedEpoch = epoch }
         changes.toReconcile.append(id)
     }
 
@@ -95,8 +95,8 @@ extension ConsumerGroup {
     func predecessor(
         of id: String, instance: String?, _ context: StepContext
     ) throws(Failure) -> String? {
-        if let known = members[id] {
-            guard known.instance == instance else {
+        if let existing = members[id] {
+            guard existing.instance == instance else {
                 throw Failure(
                     .invalidRequest,
                     "group '\(name)' has a member '\(id)' with another instance id; "
@@ -104,7 +104,7 @@ extension ConsumerGroup {
             }
             return id
         }
-        guard let instance, let holder = instances[instance] else { return nil }
+        guard let instance, let holder = memberIDsByInstance[instance] else { return nil }
         // G7: one live member per instance id, so the holder must be absent. Classic members never announce a temporary
         // leave, so they are always replaced.
         guard
@@ -119,47 +119,47 @@ extension ConsumerGroup {
         _ request: MemberHeartbeat, _ context: inout StepContext
     ) throws(Failure) {
         let id = request.member
-        let known = try checkEpoch(request.epoch, of: id, instance: request.instance)
-        guard !known.isClassic else {
+        let existing = try checkEpoch(request.epoch, of: id, instance: request.instance)
+        guard !existing.isClassic else {
             throw Failure(
                 .fencedMemberEpoch,
                 "member '\(id)' has joined group '\(name)' by the classic protocol; join again with epoch 0"
             )
         }
         let owned = request.owned.map { Set($0) }
-        if request.epoch < known.epoch, streams[id] == nil {
+        if request.epoch < existing.epoch, streams[id] == nil {
             // Accept the previous epoch as a retry after a lost response, if the member owns nothing unexpected.
-            guard let owned, owned.isSubset(of: known.assigned.union(known.revoking)) else {
-                throw .fencedEpoch(request.epoch, of: id, now: known.epoch)
+            guard let owned, owned.isSubset(of: existing.assigned.union(existing.revoking)) else {
+                throw .fencedEpoch(request.epoch, of: id, now: existing.epoch)
             }
         }
-        var member = known
+        var member = existing
         try member.update(with: request, context)
-        if member.subscription != known.subscription {
-            try check(member.subscription, insteadOf: known.subscription)
+        if member.subscription != existing.subscription {
+            try check(member.subscription, insteadOf: existing.subscription)
         }
         member.isTemporarilyAbsent = false
-        if member != known {
-            try checkGrowth(to: member, from: known, &context)
+        if member != existing {
+            try checkGrowth(to: member, from: existing, &context)
             update(id, to: member)
         }
-        members[id]?.knownEpoch = request.epoch
+        members[id]?.acknowledgedEpoch = request.epoch
         // G4: an absent member loses partitions within its epoch, so a delayed heartbeat must not revive that epoch.
-        if known.isTemporarilyAbsent { bumpEpoch(of: id) }
+        if existing.isTemporarilyAbsent { bumpEpoch(of: id) }
         changes.toReconcile.append(id)
 
         // G1: only a report in the current epoch releases partitions, since only then has the member seen them all.
-        if request.epoch == known.epoch || context.breaks(.staleEpochCompletesRevocation) {
-            if let report = owned ?? earlyReports[id] {
+        if request.epoch == existing.epoch || context.breaks(.staleEpochCompletesRevocation) {
+            if let report = owned ?? deferredOwnedPartitions[id] {
                 confirmRevocation(report, by: id, &context)
                 // G4: a delayed commit for a revoked partition must not overwrite those of its next owner.
-                if streams[id] == nil, !known.revoking.isSubset(of: report) { bumpEpoch(of: id) }
+                if streams[id] == nil, !existing.revoking.isSubset(of: report) { bumpEpoch(of: id) }
             }
-            earlyReports[id] = nil
+            deferredOwnedPartitions[id] = nil
         } else if streams[id] == nil {
             // An assignment may be in flight. Keep the report in case the next heartbeat has the current epoch but
             // omits the owned partitions.
-            earlyReports[id] = owned
+            deferredOwnedPartitions[id] = owned
         }
     }
 
@@ -171,7 +171,7 @@ extension ConsumerGroup {
         _ epoch: Int32, of id: String, instance: String? = nil
     ) throws(Failure) -> GroupMember {
         let member = try member(id, instance: instance)
-        guard epoch <= member.epoch, epoch >= member.knownEpoch else {
+        guard epoch <= member.epoch, epoch >= member.acknowledgedEpoch else {
             throw .fencedEpoch(epoch, of: id, now: member.epoch)
         }
         return member
@@ -179,7 +179,7 @@ extension ConsumerGroup {
 
     /// - Throws: `UNKNOWN_MEMBER_ID` or `FENCED_INSTANCE_ID`.
     func member(_ id: String, instance: String?) throws(Failure) -> GroupMember {
-        if let instance, let holder = instances[instance], holder != id {
+        if let instance, let holder = memberIDsByInstance[instance], holder != id {
             throw .fencedInstance(instance, of: name)
         }
         guard let member = members[id] else { throw .unknownMember(id, of: name) }
@@ -197,7 +197,7 @@ extension ConsumerGroup {
         }
         context.streams[open.stream] = memberName(id)
         context.deadlines.cancel(.session(memberName(id)))
-        earlyReports[id] = nil
+        deferredOwnedPartitions[id] = nil
         // G4: requests from an earlier connection may still arrive. The new epoch fences their commits, which must not
         // overwrite newer ones.
         bumpEpoch(of: id)
@@ -229,7 +229,7 @@ extension ConsumerGroup {
         guard let member = members[id] else { return }
         if let open = streams.removeValue(forKey: id) {
             context.streams[open.stream] = nil
-            context.output.events.append((open.stream, .ended(.hasLeft(id, name))))
+            context.output.events.append((open.stream, .ended(.memberLeft(id, name))))
         }
         members[id]?.isTemporarilyAbsent = true
         changes.members.insert(id)
@@ -320,10 +320,10 @@ extension GroupMember {
             assignor.isEmpty || Assignor(rawValue: assignor) != nil
                 || clientAssignors.contains(assignor)
         else {
-            let known = Assignor.allCases.map(\.rawValue).joined(separator: ", ")
+            let supported = Assignor.allCases.map(\.rawValue).joined(separator: ", ")
             throw Failure(
                 .unsupportedAssignor,
-                "there is no assignor '\(assignor.prefix(50))': use one of \(known), or a "
+                "there is no assignor '\(assignor.prefix(50))': use one of \(supported), or a "
                     + "client-side assignor that the member lists")
         }
     }

@@ -69,16 +69,17 @@ extension ConsumerGroup {
     /// Releases a member's partitions and queues their target owners for reconciliation.
     mutating func release(_ partitions: Set<TopicPartition>, of id: String) {
         for partition in partitions.sorted() where owners[partition] == id {
-            owners[partition] = contested.contains(partition) ? holder(of: partition) : nil
+            owners[partition] =
+                contestedPartitions.contains(partition) ? holder(of: partition) : nil
             guard owners[partition] == nil else { continue }
-            contested.remove(partition)
+            contestedPartitions.remove(partition)
             if let targetOwner = targetOwners[partition] { changes.toReconcile.append(targetOwner) }
         }
     }
 
     /// Returns a member that still owns a contested partition.
     private func holder(of partition: TopicPartition) -> String? {
-        members.first { $0.value.has(partition) }?.key
+        members.first { $0.value.owns(partition) }?.key
     }
 
     /// Completes the revocation of partitions missing from `owned`; the member must have seen its latest assignment.

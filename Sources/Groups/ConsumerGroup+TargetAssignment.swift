@@ -10,12 +10,12 @@ struct AssignorTask: Sendable {
 
 extension ConsumerGroup {
     /// The maximum number of topic subscriptions, over all members, sent to a client-side assignor.
-    private static let maxNamesInTask = 500_000
-    /// How often a capped group checks whether its new partitions fit.
-    private static let capCheckInterval = Duration.seconds(10)
+    private static let maxSubscriptionsPerTask = 500_000
+    /// How often a group that is limited by its quota checks whether its new partitions fit.
+    private static let quotaRecheckInterval = Duration.seconds(10)
 
     /// The partitions to assign, and the topics that each subscription resolves to.
-    private struct Demand {
+    private struct ResolvedSubscriptions {
         var topics: [TopicID: GroupTopic] = [:]
         var bySubscription: [Subscription: Set<TopicID>] = [:]
         /// Assigned topics that are not deleted but missing from this broker's metadata; their partitions stay put.
@@ -28,31 +28,33 @@ extension ConsumerGroup {
         var footprint: Int { partitionCounts.values.reduce(0, +) * Footprint.partition }
     }
 
-    private func demand(_ topics: any GroupTopics, ignoringCap: Bool = false) -> Demand {
-        var demand = Demand()
-        for (subscription, count) in subscriptions {
+    private func resolveSubscriptions(_ topics: any GroupTopics, ignoringQuota: Bool = false)
+        -> ResolvedSubscriptions
+    {
+        var resolved = ResolvedSubscriptions()
+        for (subscription, state) in subscriptions {
             var found = subscription.topics.compactMap { topics.topic(named: $0) }
-            found += (count.matching ?? []).compactMap { topics.topic($0) }
-            if isCapped, !ignoringCap {
+            found += (state.matching ?? []).compactMap { topics.topic($0) }
+            if isLimitedByQuota, !ignoringQuota {
                 found.removeAll { assignedTopics[$0.id] == nil }
                 for index in found.indices {
                     found[index].partitionCount = min(
                         found[index].partitionCount, assignedTopics[found[index].id] ?? 0)
                 }
             }
-            for topic in found { demand.topics[topic.id] = topic }
-            demand.bySubscription[subscription] = Set(found.map(\.id))
+            for topic in found { resolved.topics[topic.id] = topic }
+            resolved.bySubscription[subscription] = Set(found.map(\.id))
         }
-        demand.unknownTopics = assignedTopics.filter { id, _ in
-            demand.topics[id] == nil && topics.topic(id) == nil && !topics.isDeleted(id)
+        resolved.unknownTopics = assignedTopics.filter { id, _ in
+            resolved.topics[id] == nil && topics.topic(id) == nil && !topics.isDeleted(id)
         }
-        return demand
+        return resolved
     }
 
     /// Matches new patterns against all topics; afterwards only changed topics are matched.
     mutating func matchTopics(_ topics: any GroupTopics) {
-        for (subscription, count) in subscriptions where count.matching == nil {
-            guard let pattern = count.pattern else { continue }
+        for (subscription, state) in subscriptions where state.matching == nil {
+            guard let pattern = state.pattern else { continue }
             var names = 0
             let found = topics.topics { name in
                 names += 1
@@ -64,10 +66,10 @@ extension ConsumerGroup {
     }
 
     private mutating func match(_ changed: Set<TopicID>, _ topics: any GroupTopics) {
-        for (subscription, count) in subscriptions where count.matching != nil {
+        for (subscription, state) in subscriptions where state.matching != nil {
             for id in changed {
                 if let topic = topics.topic(id), !topic.isInternal,
-                    count.pattern?.matches(topic.name) == true
+                    state.pattern?.matches(topic.name) == true
                 {
                     subscriptions[subscription]?.matching?.insert(id)
                 } else {
@@ -94,45 +96,49 @@ extension ConsumerGroup {
     }
 
     func subscribes(to topic: GroupTopic) -> Bool {
-        subscriptions.contains { subscription, count in
-            subscription.topics.contains(topic.name) || count.matching?.contains(topic.id) == true
+        subscriptions.contains { subscription, state in
+            subscription.topics.contains(topic.name) || state.matching?.contains(topic.id) == true
         }
     }
 
     /// Returns whether a member's subscription includes or matches this topic name.
     func subscribes(to topic: String) -> Bool {
-        subscriptions.contains { subscription, count in
-            subscription.topics.contains(topic) || count.pattern?.matches(topic) == true
+        subscriptions.contains { subscription, state in
+            subscription.topics.contains(topic) || state.pattern?.matches(topic) == true
         }
     }
 
     /// Returns whether the subscribed partitions differ from those of the target assignment.
     func isOutdated(_ topics: any GroupTopics) -> Bool {
-        !members.isEmpty && demand(topics).partitionCounts != assignedTopics
+        !members.isEmpty && resolveSubscriptions(topics).partitionCounts != assignedTopics
     }
 
     /// Returns the subscribed partitions that are in no member's target.
     func partitionsWithoutTarget(_ topics: any GroupTopics) -> [TopicPartition] {
         guard isOutdated(topics) else { return [] }
-        return demand(topics).topics.values.flatMap(\.partitions).filter { targetOwners[$0] == nil }
+        return resolveSubscriptions(topics).topics.values.flatMap(\.partitions).filter {
+            targetOwners[$0] == nil
+        }
     }
 
     /// Computes the target assignment, or delegates that to a client-side assignor.
     mutating func computeTarget(_ context: inout StepContext) {
-        guard task == nil else { return }
+        guard assignorTask == nil else { return }
         guard context.now >= nextAssignmentTime else {
             return context.deadlines.set(.assignment(group: name), to: nextAssignmentTime)
         }
         matchTopics(context.topics)
-        isCapped = !fits(&context)
+        isLimitedByQuota = !fitsQuota(&context)
         let matches = subscriptions.values.reduce(0) { $0 + ($1.matching?.count ?? 0) }
         matchBytes = matches * Footprint.topicID
-        assignmentBytes = demand(context.topics).footprint
+        assignmentBytes = resolveSubscriptions(context.topics).footprint
         let assignor = preferredAssignor
         if let known = Assignor(rawValue: assignor) {
             computeTarget(by: known, &context)
-        } else if let member = assigningMember(of: assignor), isTaskSmall(context.topics) {
-            task = AssignorTask(assignor: assignor, member: member, epoch: metadata.epoch)
+        } else if let member = assigningMember(of: assignor),
+            isAssignorInputWithinLimit(context.topics)
+        {
+            assignorTask = AssignorTask(assignor: assignor, member: member, epoch: metadata.epoch)
             changes.hasNewTask = true
             let timeout = members[member]?.rebalanceTimeout ?? context.settings.rebalanceTimeout
             context.deadlines.set(.assignment(group: name), to: context.now + timeout)
@@ -143,44 +149,46 @@ extension ConsumerGroup {
     }
 
     /// Returns whether all subscribed partitions fit the group quota.
-    private func fits(_ context: inout StepContext) -> Bool {
-        let wanted = demand(context.topics, ignoringCap: true).footprint
-        return context.allows(wanted - assignmentBytes, to: name)
+    private func fitsQuota(_ context: inout StepContext) -> Bool {
+        let requiredBytes = resolveSubscriptions(context.topics, ignoringQuota: true).footprint
+        return context.allows(requiredBytes - assignmentBytes, to: name)
     }
 
     /// Handles the assignment deadline: a deferred assignment, a client-side assignor's timeout, or a quota recheck.
-    mutating func assignmentIsDue(_ context: inout StepContext) {
-        if task != nil {
-            task = nil
+    mutating func handleAssignmentDeadline(_ context: inout StepContext) {
+        if assignorTask != nil {
+            assignorTask = nil
             computeTarget(by: .uniform, &context)
-        } else if isCapped, fits(&context) {
+        } else if isLimitedByQuota, fitsQuota(&context) {
             bumpEpoch()
-        } else if isCapped {
-            context.deadlines.set(.assignment(group: name), to: context.now + Self.capCheckInterval)
+        } else if isLimitedByQuota {
+            context.deadlines.set(
+                .assignment(group: name), to: context.now + Self.quotaRecheckInterval)
         }
     }
 
     private mutating func computeTarget(by assignor: Assignor, _ context: inout StepContext) {
-        let demand = demand(context.topics)
+        let resolved = resolveSubscriptions(context.topics)
         let problem = AssignmentProblem(
             members: members.map { id, member in
                 AssignmentProblem.Member(
                     id: id, instance: member.instance, rack: member.rack,
-                    topics: demand.bySubscription[member.subscription] ?? [],
+                    topics: resolved.bySubscription[member.subscription] ?? [],
                     current: Array(member.target))
             },
-            topics: Array(demand.topics.values),
+            topics: Array(resolved.topics.values),
             racks: { [topics = context.topics] in topics.racks(of: $0) })
-        installTarget(assignor.assign(problem), demand, &context)
+        installTarget(assignor.assign(problem), resolved, &context)
     }
 
     private mutating func installTarget(
-        _ assignments: [String: [TopicPartition]], _ demand: Demand, _ context: inout StepContext
+        _ assignments: [String: [TopicPartition]], _ resolved: ResolvedSubscriptions,
+        _ context: inout StepContext
     ) {
         var targets = assignments.mapValues { Set($0) }
-        if !demand.unknownTopics.isEmpty {
+        if !resolved.unknownTopics.isEmpty {
             for (partition, targetOwner) in targetOwners
-            where demand.unknownTopics[partition.topic] != nil {
+            where resolved.unknownTopics[partition.topic] != nil {
                 targets[targetOwner, default: []].insert(partition)
             }
         }
@@ -193,13 +201,14 @@ extension ConsumerGroup {
             changes.members.insert(id)
             changes.toReconcile.append(id)
         }
-        assignedTopics = demand.partitionCounts
+        assignedTopics = resolved.partitionCounts
         metadata.assignmentEpoch = metadata.epoch
         changes.isMetadataChanged = true
-        task = nil
+        assignorTask = nil
         context.deadlines.cancel(.assignment(group: name))
-        if isCapped {
-            context.deadlines.set(.assignment(group: name), to: context.now + Self.capCheckInterval)
+        if isLimitedByQuota {
+            context.deadlines.set(
+                .assignment(group: name), to: context.now + Self.quotaRecheckInterval)
         }
         let names = subscriptions.keys.reduce(0) { $0 + $1.topics.count }
         deferNextAssignment(
@@ -230,31 +239,33 @@ extension ConsumerGroup {
     }
 
     /// Returns whether the assignor's input is small enough to send to a member.
-    private func isTaskSmall(_ topics: any GroupTopics) -> Bool {
-        let demand = demand(topics)
+    private func isAssignorInputWithinLimit(_ topics: any GroupTopics) -> Bool {
+        let resolved = resolveSubscriptions(topics)
         let names = members.values.reduce(0) {
-            $0 + (demand.bySubscription[$1.subscription]?.count ?? 0)
+            $0 + (resolved.bySubscription[$1.subscription]?.count ?? 0)
         }
-        return names <= Self.maxNamesInTask
+        return names <= Self.maxSubscriptionsPerTask
     }
 
     func sendTask(_ context: inout StepContext) {
-        guard let task, let open = streams[task.member], let assigningMember = members[task.member]
+        guard let assignorTask, let open = streams[assignorTask.member],
+            let assigningMember = members[assignorTask.member]
         else {
             return
         }
-        let demand = demand(context.topics)
+        let resolved = resolveSubscriptions(context.topics)
         let sorted = members.sorted { $0.key < $1.key }
         let event = AssignmentTask(
-            member: task.member, memberEpoch: assigningMember.epoch, assignor: task.assignor,
-            groupEpoch: task.epoch,
+            member: assignorTask.member, memberEpoch: assigningMember.epoch,
+            assignor: assignorTask.assignor,
+            groupEpoch: assignorTask.epoch,
             members: sorted.map { id, member in
                 AssignmentTask.Member(
                     id: id, instance: member.instance, rack: member.rack,
-                    topics: (demand.bySubscription[member.subscription] ?? []).sorted(),
+                    topics: (resolved.bySubscription[member.subscription] ?? []).sorted(),
                     partitions: member.target.sorted())
             },
-            partitions: demand.topics.values.sorted { $0.id < $1.id }.flatMap(\.partitions))
+            partitions: resolved.topics.values.sorted { $0.id < $1.id }.flatMap(\.partitions))
         context.output.events.append((open.stream, .assign(event)))
     }
 
@@ -263,21 +274,23 @@ extension ConsumerGroup {
         _ proposal: ProposedAssignment, _ context: inout StepContext
     ) throws(Failure) {
         try checkEpoch(proposal.memberEpoch, of: proposal.member)
-        guard let task, task.member == proposal.member, task.epoch == proposal.groupEpoch else {
+        guard let assignorTask, assignorTask.member == proposal.member,
+            assignorTask.epoch == proposal.groupEpoch
+        else {
             throw Failure(
                 .rebalanceInProgress,
                 "group '\(name)' has changed since epoch \(proposal.groupEpoch); "
                     + "a new assignment task follows if needed")
         }
-        let demand = demand(context.topics)
+        let resolved = resolveSubscriptions(context.topics)
         // G2: every subscribed partition must be assigned exactly once.
         var given: Set<TopicPartition> = []
         for (id, share) in proposal.assignments.sorted(by: { $0.key < $1.key }) {
             guard let member = members[id] else { throw .unknownMember(id, of: name) }
-            let topics = demand.bySubscription[member.subscription] ?? []
+            let topics = resolved.bySubscription[member.subscription] ?? []
             for partition in share {
                 guard topics.contains(partition.topic),
-                    (0..<(demand.topics[partition.topic]?.partitionCount ?? 0))
+                    (0..<(resolved.topics[partition.topic]?.partitionCount ?? 0))
                         .contains(Int(partition.partition))
                 else {
                     throw Failure(
@@ -292,13 +305,13 @@ extension ConsumerGroup {
                 }
             }
         }
-        let expected = demand.topics.values.reduce(0) { $0 + $1.partitionCount }
+        let expected = resolved.topics.values.reduce(0) { $0 + $1.partitionCount }
         guard given.count == expected else {
             throw Failure(
                 .invalidRequest,
                 "the assignment omits \(expected - given.count) of \(expected) partitions; "
                     + "assign each to a member")
         }
-        installTarget(proposal.assignments, demand, &context)
+        installTarget(proposal.assignments, resolved, &context)
     }
 }

@@ -29,7 +29,7 @@ struct ConsumerGroup: Sendable {
         }
     }
 
-    struct SubscriptionCount: Sendable {
+    struct SubscriptionState: Sendable {
         var members = 0
         var pattern: TopicPattern?
         /// The topics that match the pattern; `nil` until computed.
@@ -42,7 +42,7 @@ struct ConsumerGroup: Sendable {
         /// Members that were added, changed or removed.
         var members: Set<String> = []
         /// Members whose epoch was bumped in this step.
-        var inNewEpoch: Set<String> = []
+        var membersWithBumpedEpoch: Set<String> = []
         /// Members whose assignment must be sent, if they have a stream.
         var toNotify: Set<String> = []
         /// Members that may have partitions to revoke or to receive.
@@ -56,16 +56,16 @@ struct ConsumerGroup: Sendable {
     /// Members with an open stream, which have no session deadline.
     var streams: [String: OpenStream] = [:]
     /// Member ids by instance id.
-    var instances: [String: String] = [:]
+    var memberIDsByInstance: [String: String] = [:]
     /// The member that owns or is still revoking each partition (G1).
     var owners: [TopicPartition: String] = [:]
     /// Partitions that several members may be consuming; they are reassigned only after all have revoked them.
-    var contested: Set<TopicPartition> = []
+    var contestedPartitions: Set<TopicPartition> = []
     /// Each partition's owner in the target assignment.
     var targetOwners: [TopicPartition: String] = [:]
     /// The partition count of each topic in the target assignment.
     var assignedTopics: [TopicID: Int] = [:]
-    var subscriptions: [Subscription: SubscriptionCount] = [:]
+    var subscriptions: [Subscription: SubscriptionState] = [:]
     /// The total size of the members' subscriptions.
     var subscriptionBytes = 0
     /// The footprints of the members, and of their patterns.
@@ -75,12 +75,12 @@ struct ConsumerGroup: Sendable {
     /// The footprint of the topics that matched patterns at the last assignment.
     var matchBytes = 0
     /// Whether new topics and partitions are left unassigned because they exceed the group quota (X5).
-    var isCapped = false
+    var isLimitedByQuota = false
     /// The number of members that use the classic protocol.
     var classicCount = 0
     /// Owned partitions that members reported with their previous epoch.
-    var earlyReports: [String: Set<TopicPartition>] = [:]
-    var task: AssignorTask?
+    var deferredOwnedPartitions: [String: Set<TopicPartition>] = [:]
+    var assignorTask: AssignorTask?
     /// The cost of pattern matching since the last assignment, where 1 is the cost of assigning a partition.
     var matchingCost = 0
     /// The earliest time of the next assignment, which batches changes in large groups.
@@ -141,14 +141,16 @@ struct ConsumerGroup: Sendable {
         let taken = member.assigned.filter { owners[$0] != nil }
         member.assigned.subtract(taken)
         member.revoking.formUnion(taken)
-        contested.formUnion(member.revoking.filter { owners[$0] != nil })
+        contestedPartitions.formUnion(member.revoking.filter { owners[$0] != nil })
         member.target = member.target.filter { targetOwners[$0] == nil }
         for partition in member.assigned { owners[partition] = id }
         for partition in member.revoking where owners[partition] == nil { owners[partition] = id }
         for partition in member.target { targetOwners[partition] = id }
-        if let instance = member.instance, instances[instance] != nil { member.instance = nil }
-        if let instance = member.instance { instances[instance] = id }
-        count(member.subscription, by: 1)
+        if let instance = member.instance, memberIDsByInstance[instance] != nil {
+            member.instance = nil
+        }
+        if let instance = member.instance { memberIDsByInstance[instance] = id }
+        updateSubscriptionCount(member.subscription, by: 1)
         if member.isClassic { classicCount += 1 }
         members[id] = member
         memberBytes += member.footprintInConsumerGroup
@@ -171,10 +173,12 @@ struct ConsumerGroup: Sendable {
             context.streams[open.stream] = nil
             context.output.events.append((open.stream, .ended(reason)))
         }
-        if let instance = member.instance, instances[instance] == id { instances[instance] = nil }
-        earlyReports[id] = nil
+        if let instance = member.instance, memberIDsByInstance[instance] == id {
+            memberIDsByInstance[instance] = nil
+        }
+        deferredOwnedPartitions[id] = nil
         memberBytes -= member.footprintInConsumerGroup
-        count(member.subscription, by: -1)
+        updateSubscriptionCount(member.subscription, by: -1)
         if member.isClassic { classicCount -= 1 }
         for partition in member.target { targetOwners[partition] = nil }
         release(member.assigned.union(member.revoking), of: id)
@@ -193,14 +197,14 @@ struct ConsumerGroup: Sendable {
             metadata.assignmentEpoch = metadata.epoch
             metadata.knownTopics = assignedTopics
             (assignedTopics, owners, targetOwners, members) = ([:], [:], [:], [:])
-            (assignmentBytes, matchBytes, isCapped) = (0, 0, false)
+            (assignmentBytes, matchBytes, isLimitedByQuota) = (0, 0, false)
             context.deadlines.cancel(.assignment(group: name))
         }
     }
 
-    private mutating func count(_ subscription: Subscription, by change: Int) {
+    private mutating func updateSubscriptionCount(_ subscription: Subscription, by change: Int) {
         subscriptionBytes += change * subscription.byteCount
-        var count = subscriptions[subscription] ?? SubscriptionCount()
+        var count = subscriptions[subscription] ?? SubscriptionState()
         if count.members == 0, !subscription.pattern.isEmpty {
             // The pattern was checked when the member joined.
             count.pattern = try? TopicPattern(subscription.pattern)
@@ -219,8 +223,8 @@ struct ConsumerGroup: Sendable {
         memberBytes += member.footprintInConsumerGroup - old.footprintInConsumerGroup
         changes.members.insert(id)
         if old.subscription != member.subscription {
-            count(member.subscription, by: 1)
-            count(old.subscription, by: -1)
+            updateSubscriptionCount(member.subscription, by: 1)
+            updateSubscriptionCount(old.subscription, by: -1)
         }
         if old.needsReassignment(toBecome: member) { bumpEpoch() }
     }
@@ -230,13 +234,15 @@ struct ConsumerGroup: Sendable {
     /// Bumps the group epoch, which invalidates the target assignment.
     mutating func bumpEpoch() {
         metadata.epoch = metadata.epoch.nextEpoch
-        task = nil
+        assignorTask = nil
         changes.isMetadataChanged = true
     }
 
     /// Gives a member a new epoch, at most once per step.
     mutating func bumpEpoch(of id: String) {
-        guard let member = members[id], changes.inNewEpoch.insert(id).inserted else { return }
+        guard let member = members[id], changes.membersWithBumpedEpoch.insert(id).inserted else {
+            return
+        }
         if member.epoch >= metadata.epoch {
             // This bump does not invalidate the target assignment.
             let isCurrent = metadata.assignmentEpoch == metadata.epoch
@@ -280,7 +286,7 @@ struct ConsumerGroup: Sendable {
             let assignment = MemberAssignment(
                 member: id, epoch: member.epoch, sessionTimeout: member.sessionTimeout,
                 partitions: member.assigned.sorted().map { partition in
-                    (partition, offsets?[partition].flatMap { $0.isPosition ? $0 : nil })
+                    (partition, offsets?[partition].flatMap { $0.hasValidOffset ? $0 : nil })
                 })
             context.output.events.append((open.stream, .assigned(assignment)))
         }

@@ -8,22 +8,22 @@ extension GroupCoordinator {
     package func checkInvariants() {
         // The simulator must detect a disabled rule by its effect on members.
         guard !context.breaksAnyRule else { return }
-        for (name, group) in consumers {
+        for (name, group) in consumerGroups {
             invariant(group.name == name, "group \(group.name) is kept as \(name)")
             group.checkInvariants(context)
         }
-        for (name, group) in classics {
-            invariant(consumers[name] == nil, "group \(name) has two protocols")
+        for (name, group) in classicGroups {
+            invariant(consumerGroups[name] == nil, "group \(name) has two protocols")
             group.checkInvariants(context)
         }
-        for name in Set(offsets.keys).union(consumers.keys).union(classics.keys) {
+        for name in Set(offsets.keys).union(consumerGroups.keys).union(classicGroups.keys) {
             invariant(
                 context.accounts.bytes(of: name) == footprint(of: name),
                 "X5: group \(name) is not charged for what it holds")
         }
         for (stream, name) in context.streams {
             invariant(
-                consumers[name.group]?.streams[name.member]?.stream == stream,
+                consumerGroups[name.group]?.streams[name.member]?.stream == stream,
                 "stream \(stream.number) is not that of \(name)")
         }
         invariant(
@@ -38,7 +38,7 @@ extension ConsumerGroup {
     fileprivate func checkInvariants(_ context: StepContext) {
         var owners: [TopicPartition: String] = [:]
         var targetOwners: [TopicPartition: String] = [:]
-        var instances: [String: String] = [:]
+        var memberIDsByInstance: [String: String] = [:]
         var subscribed: [Subscription: Int] = [:]
         var classicCount = 0
         for (id, member) in members {
@@ -54,13 +54,13 @@ extension ConsumerGroup {
                 invariant(other == nil, "G2: \(partition) is targeted at \(id) and \(other ?? "")")
             }
             if let instance = member.instance {
-                let other = instances.updateValue(id, forKey: instance)
+                let other = memberIDsByInstance.updateValue(id, forKey: instance)
                 invariant(other == nil, "G7: \(id) and \(other ?? "") are both \(instance)")
             }
             subscribed[member.subscription, default: 0] += 1
             if member.isClassic { classicCount += 1 }
             invariant(
-                member.epoch <= metadata.epoch && member.knownEpoch <= member.epoch,
+                member.epoch <= metadata.epoch && member.acknowledgedEpoch <= member.epoch,
                 "G3: \(id) is in epoch \(member.epoch), which the group has not reached")
             let hasSession = context.deadlines.contains(.session(memberName(id)))
             invariant(
@@ -81,7 +81,8 @@ extension ConsumerGroup {
         invariant(owners == self.owners, "the index of owners is wrong")
         invariant(targetOwners == self.targetOwners, "the index of targets is wrong")
         invariant(classicCount == self.classicCount, "classic members are miscounted")
-        invariant(instances == self.instances, "the index of instance ids is wrong")
+        invariant(
+            memberIDsByInstance == self.memberIDsByInstance, "the index of instance ids is wrong")
         invariant(subscribed == subscriptions.mapValues(\.members), "subscriptions are miscounted")
         let patterns = subscriptions.values.reduce(0) { $0 + ($1.pattern?.cost ?? 0) }
         invariant(
@@ -105,21 +106,22 @@ extension ConsumerGroup {
 
 extension ClassicGroup {
     fileprivate func checkInvariants(_ context: StepContext) {
-        var instances: [String: String] = [:]
+        var memberIDsByInstance: [String: String] = [:]
         for (id, member) in members {
             if let instance = member.instance {
-                let other = instances.updateValue(id, forKey: instance)
+                let other = memberIDsByInstance.updateValue(id, forKey: instance)
                 invariant(other == nil, "G7: \(id) and \(other ?? "") are both \(instance)")
             }
-            let isWaiting = joins[id] != nil || syncs[id] != nil
+            let hasParkedRequest = parkedJoins[id] != nil || parkedSyncs[id] != nil
             invariant(
-                context.deadlines.contains(.session(memberName(id))) != isWaiting,
+                context.deadlines.contains(.session(memberName(id))) != hasParkedRequest,
                 "\(id) has both a parked request and a session deadline, or neither")
             invariant(member.epoch <= metadata.epoch, "G3: \(id) is ahead of its group")
         }
-        invariant(instances == self.instances, "the index of instance ids is wrong")
+        invariant(
+            memberIDsByInstance == self.memberIDsByInstance, "the index of instance ids is wrong")
         invariant(footprint == currentFootprint, "X5: the footprint of \(name) is out of date")
-        let waiting = Set(joins.keys).union(syncs.keys)
+        let waiting = Set(parkedJoins.keys).union(parkedSyncs.keys)
         invariant(waiting.isSubset(of: members.keys), "a non-member has a parked request")
         invariant(
             members.isEmpty || phase != .empty, "\(name) is empty with \(members.count) members")
@@ -131,8 +133,10 @@ extension ClassicGroup {
         invariant(
             context.deadlines.contains(.phase(group: name)) == isTimed,
             "the phase deadline of \(name) does not match its phase")
-        invariant(syncs.isEmpty || phase == .completing, "a sync is parked in the wrong phase")
         invariant(
-            joins.isEmpty || isTimed && phase != .completing, "a join is parked in the wrong phase")
+            parkedSyncs.isEmpty || phase == .completing, "a sync is parked in the wrong phase")
+        invariant(
+            parkedJoins.isEmpty || isTimed && phase != .completing,
+            "a join is parked in the wrong phase")
     }
 }

@@ -11,16 +11,18 @@ extension GroupCoordinator {
                 .invalidRequest, "a stream cannot be opened with a negative member epoch")
         }
         let id = try applyHeartbeat(request)
-        consumers[request.group]?.attach(stream, to: id, &context)
+        consumerGroups[request.group]?.attach(stream, to: id, &context)
         finishStep(request.group, requester: id)
     }
 
     mutating func heartbeat(_ request: MemberHeartbeat) throws(Failure) -> GroupResponse {
         guard request.epoch >= 0 else { return try leave(request) }
         let id = try applyHeartbeat(request)
-        consumers[request.group]?.renewSession(of: id, &context)
+        consumerGroups[request.group]?.renewSession(of: id, &context)
         finishStep(request.group, requester: id)
-        guard let response = consumers[request.group]?.response(to: request, id, context.settings)
+        guard
+            let response = consumerGroups[request.group]?.response(
+                to: request, id, context.settings)
         else { throw .unknownMember(id, of: request.group) }
         return .heartbeat(response)
     }
@@ -30,19 +32,19 @@ extension GroupCoordinator {
         try checkGroupName(request.group)
         try checkMemberNames(request.member, request.instance)
         guard request.epoch == MemberHeartbeat.joining else {
-            guard consumers[request.group] != nil else {
+            guard consumerGroups[request.group] != nil else {
                 throw .unknownMember(request.member, of: request.group)
             }
-            try consumers[request.group]?.applyHeartbeat(request, &context)
+            try consumerGroups[request.group]?.applyHeartbeat(request, &context)
             return request.member
         }
         context.isGroupNew = isNew(request.group)
         initializeGrownTopics(of: request.group)
-        if let id = try consumers[request.group]?.join(request, &context) { return id }
-        guard let classic = classics[request.group] else {
+        if let id = try consumerGroups[request.group]?.join(request, &context) { return id }
+        guard let classic = classicGroups[request.group] else {
             var group = ConsumerGroup(name: request.group)
             let id = try group.join(request, &context)
-            consumers[request.group] = group
+            consumerGroups[request.group] = group
             return id
         }
         // Upgrade the group: the coordinator now also assigns for the classic members.
@@ -51,8 +53,8 @@ extension GroupCoordinator {
         let id = try group.join(request, &context)
         classic.failParkedRequests(&context)
         group.awaitClassicMembers(&context)
-        classics[request.group] = nil
-        consumers[request.group] = group
+        classicGroups[request.group] = nil
+        consumerGroups[request.group] = group
         return id
     }
 
@@ -63,13 +65,13 @@ extension GroupCoordinator {
         guard request.epoch >= MemberHeartbeat.leavingTemporarily else {
             throw Failure(.invalidRequest, "there is no member epoch \(request.epoch)")
         }
-        guard let member = try consumers[group]?.member(id, instance: request.instance) else {
+        guard let member = try consumerGroups[group]?.member(id, instance: request.instance) else {
             throw .unknownMember(id, of: group)
         }
         if request.epoch == MemberHeartbeat.leavingTemporarily, member.instance != nil {
-            consumers[group]?.markAbsent(id, &context)
+            consumerGroups[group]?.markAbsent(id, &context)
         } else {
-            consumers[group]?.removeAndRebalance(id, because: .hasLeft(id, group), &context)
+            consumerGroups[group]?.removeAndRebalance(id, because: .memberLeft(id, group), &context)
         }
         finishStep(group)
         return .heartbeat(
@@ -84,16 +86,17 @@ extension GroupCoordinator {
         try checkGroupName(group)
         try checkMemberNames(member, instance)
         let holder = instance.flatMap {
-            consumers[group]?.instances[$0] ?? classics[group]?.instances[$0]
+            consumerGroups[group]?.memberIDsByInstance[$0]
+                ?? classicGroups[group]?.memberIDsByInstance[$0]
         }
         guard let id = member ?? holder else { throw .unknownMember(instance ?? "", of: group) }
         if let instance, let holder, holder != id { throw .fencedInstance(instance, of: group) }
         let isKnown =
-            consumers[group]?.members[id] != nil || classics[group]?.members[id] != nil
-            || classics[group]?.pendingMembers.contains(id) == true
+            consumerGroups[group]?.members[id] != nil || classicGroups[group]?.members[id] != nil
+            || classicGroups[group]?.pendingMembers.contains(id) == true
         guard isKnown else { throw .unknownMember(id, of: group) }
-        consumers[group]?.removeAndRebalance(id, because: .hasLeft(id, group), &context)
-        classics[group]?.removeAndRebalance(id, because: .hasLeft(id, group), &context)
+        consumerGroups[group]?.removeAndRebalance(id, because: .memberLeft(id, group), &context)
+        classicGroups[group]?.removeAndRebalance(id, because: .memberLeft(id, group), &context)
         finishStep(group)
         return .done
     }
@@ -101,10 +104,10 @@ extension GroupCoordinator {
     mutating func applyProposal(_ proposal: ProposedAssignment) throws(Failure) -> GroupResponse {
         try checkGroupName(proposal.group)
         try checkMemberNames(proposal.member)
-        guard consumers[proposal.group] != nil else {
+        guard consumerGroups[proposal.group] != nil else {
             throw .unknownMember(proposal.member, of: proposal.group)
         }
-        try consumers[proposal.group]?.installTarget(proposal, &context)
+        try consumerGroups[proposal.group]?.installTarget(proposal, &context)
         finishStep(proposal.group)
         return .done
     }
@@ -121,23 +124,23 @@ extension GroupCoordinator {
         try checkGroupName(name)
         try checkMemberNames(id.member, id.instance)
         context.isGroupNew = isNew(name)
-        if consumers[name]?.members.isEmpty == false {
+        if consumerGroups[name]?.members.isEmpty == false {
             if id.member.isEmpty, id.instance == nil, request.requiresKnownMemberID {
                 return .classicMemberID(context.newMemberID(for: request.client))
             }
-            guard let joined = try consumers[name]?.join(request, &context) else { return nil }
+            guard let joined = try consumerGroups[name]?.join(request, &context) else { return nil }
             finishStep(name, requester: joined.member)
             return .classicJoined(joined)
         }
-        if classics[name] != nil {
-            try classics[name]?.join(request, call, &context)
+        if classicGroups[name] != nil {
+            try classicGroups[name]?.join(request, call, &context)
         } else {
             initializeGrownTopics(of: name)
             var group = ClassicGroup(
-                name: name, metadata: consumers[name]?.metadata ?? GroupMetadata())
+                name: name, metadata: consumerGroups[name]?.metadata ?? GroupMetadata())
             try group.join(request, call, &context)
-            consumers[name] = nil
-            classics[name] = group
+            consumerGroups[name] = nil
+            classicGroups[name] = group
         }
         finishStep(name)
         return nil
@@ -148,22 +151,24 @@ extension GroupCoordinator {
         _ request: ClassicSync, _ call: PendingRequestID
     ) throws(Failure) -> GroupResponse? {
         try check(request.id)
-        if let synced = try consumers[request.id.group]?.sync(request, &context) { return synced }
-        try classics[request.id.group]?.sync(request, call, &context)
+        if let synced = try consumerGroups[request.id.group]?.sync(request, &context) {
+            return synced
+        }
+        try classicGroups[request.id.group]?.sync(request, call, &context)
         finishStep(request.id.group)
         return nil
     }
 
     mutating func heartbeat(_ id: ClassicMemberID) throws(Failure) -> GroupResponse? {
         try check(id)
-        if let response = try consumers[id.group]?.heartbeat(id, &context) { return response }
-        return try classics[id.group]?.heartbeat(id, &context)
+        if let response = try consumerGroups[id.group]?.heartbeat(id, &context) { return response }
+        return try classicGroups[id.group]?.heartbeat(id, &context)
     }
 
     private func check(_ id: ClassicMemberID) throws(Failure) {
         try checkGroupName(id.group)
         try checkMemberNames(id.member, id.instance)
-        guard consumers[id.group] != nil || classics[id.group] != nil else {
+        guard consumerGroups[id.group] != nil || classicGroups[id.group] != nil else {
             throw .unknownMember(id.member, of: id.group)
         }
     }

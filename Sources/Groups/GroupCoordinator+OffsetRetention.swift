@@ -20,18 +20,18 @@ extension GroupCoordinator {
 
         // Keep recently emptied groups, so that a restarting member finds the group's epochs.
         let recent = context.wallClock - context.settings.retentionCheckInterval.milliseconds
-        let left = (Array(consumers.keys) + classics.keys).filter { group in
+        let left = (Array(consumerGroups.keys) + classicGroups.keys).filter { group in
             offsets[group] == nil && emptySince(group).map { $0 <= recent } == true
         }
-        for group in left.sorted() { removeEmpty(group) }
+        for group in left.sorted() { removeEmptyGroup(group) }
     }
 
     /// Returns when the group became empty: 0 if it never had members, `nil` if it has some.
     private func emptySince(_ group: String) -> Int64? {
-        if let group = consumers[group] {
+        if let group = consumerGroups[group] {
             return group.members.isEmpty ? group.metadata.emptySince : nil
         }
-        if let group = classics[group] {
+        if let group = classicGroups[group] {
             return group.members.isEmpty ? group.metadata.emptySince : nil
         }
         return 0

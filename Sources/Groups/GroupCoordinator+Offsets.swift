@@ -34,7 +34,9 @@ extension GroupCoordinator {
     ) -> [Result<CommittedOffset, Failure>] {
         let known = offsets[group]
         let growth = { (new: CommittedOffset) -> Int in
-            guard let old = known?[new.partition] else { return new.footprint + group.excessBytes }
+            guard let old = known?[new.partition] else {
+                return new.footprint + group.longIDOverhead
+            }
             return max(0, new.footprint - old.footprint)
         }
         var sum = 0
@@ -54,7 +56,7 @@ extension GroupCoordinator {
 
     /// X4: the key of each offset has the group id, and deleting the group writes all keys in one batch.
     private func checkOffsetCount(of group: String, adding new: [CommittedOffset]) throws(Failure) {
-        guard group.excessBytes > 0 else { return }
+        guard group.longIDOverhead > 0 else { return }
         let known = offsets[group] ?? GroupOffsets()
         let added = unstablePartitions(of: group).union(new.map(\.partition)).count {
             known[$0] == nil
@@ -75,9 +77,9 @@ extension GroupCoordinator {
         // Producers older than KIP-447 send no member id or epoch.
         if isTransactional, request.member.isEmpty, request.epoch < 0 { return nil }
         if context.breaks(.commitsNotFenced) { return nil }
-        if let group = consumers[request.group] { return try group.committer(request) }
-        if classics[request.group] != nil {
-            try classics[request.group]?.checkCommit(
+        if let group = consumerGroups[request.group] { return try group.committer(request) }
+        if classicGroups[request.group] != nil {
+            try classicGroups[request.group]?.checkCommit(
                 request, isTransactional: isTransactional, &context)
             return nil
         }
@@ -99,7 +101,7 @@ extension GroupCoordinator {
                 "there is no partition \(partition); it may have been deleted, or this broker's "
                     + "metadata may be stale")
         }
-        if let committer, !committer.has(partition) {
+        if let committer, !committer.owns(partition) {
             throw Failure(
                 committer.member.isClassic ? .rebalanceInProgress : .staleMemberEpoch,
                 "member '\(committer.id)' no longer owns \(topic.name)-\(partition.partition); discard its "
@@ -144,15 +146,17 @@ extension GroupCoordinator {
             let new = topic.partitions(from: old.topic(id)?.partitionCount ?? 0)
             guard !new.isEmpty else { continue }
             let readers =
-                consumers.values.filter { $0.subscribes(to: topic) }.map(\.name)
-                + classics.values.filter { $0.consumes(topic.name) }.map(\.name)
+                consumerGroups.values.filter { $0.subscribes(to: topic) }.map(\.name)
+                + classicGroups.values.filter { $0.consumes(topic.name) }.map(\.name)
             for group in readers.sorted() { initializeOffsets(new, of: group) }
         }
     }
 
     /// Commits offset 0 for partitions added to the group's last topics while it was empty.
     mutating func initializeGrownTopics(of group: String) {
-        guard let known = consumers[group]?.metadata.knownTopics, !known.isEmpty else { return }
+        guard let known = consumerGroups[group]?.metadata.knownTopics, !known.isEmpty else {
+            return
+        }
         initializeOffsets(
             known.flatMap { id, count in
                 context.topics.topic(id)?.partitions(from: count) ?? []
@@ -172,7 +176,7 @@ extension GroupCoordinator {
                     partition: partition, topicName: topic.name, offset: 0,
                     committedAt: context.wallClock))
         }
-        let growth = starts.reduce(0) { $0 + $1.footprint + group.excessBytes }
+        let growth = starts.reduce(0) { $0 + $1.footprint + group.longIDOverhead }
         guard (try? checkOffsetCount(of: group, adding: starts)) != nil,
             context.allows(growth, to: group, mayOverdraw: true)
         else { return }
@@ -193,7 +197,8 @@ extension GroupCoordinator {
             let topic =
                 context.topics.topic(partition.topic)?.name ?? offsets[group]?[partition]?.topicName
             if let topic,
-                consumers[group]?.subscribes(to: topic) ?? classics[group]?.subscribes(to: topic)
+                consumerGroups[group]?.subscribes(to: topic) ?? classicGroups[group]?.subscribes(
+                    to: topic)
                     ?? false
             {
                 errors.append(
@@ -210,13 +215,15 @@ extension GroupCoordinator {
 
     mutating func deleteGroup(_ group: String) throws(Failure) -> GroupResponse {
         guard exists(group) else { throw .groupNotFound(group) }
-        let count = consumers[group]?.members.count ?? classics[group]?.members.count ?? 0
+        let count = consumerGroups[group]?.members.count ?? classicGroups[group]?.members.count ?? 0
         guard count == 0 else { throw .groupHasMembers(group, count: count) }
         for committed in offsets[group]?.sorted ?? [] {
             removeOffset(of: group, committed.partition)
         }
-        for id in pending[group]?.keys.sorted() ?? [] { removePending(of: group, producerID: id) }
-        removeEmpty(group)
+        for id in pendingOffsets[group]?.keys.sorted() ?? [] {
+            removePendingOffsets(of: group, producerID: id)
+        }
+        removeEmptyGroup(group)
         return .done
     }
 
@@ -229,19 +236,19 @@ extension GroupCoordinator {
     }
 
     /// Removes a group that has no members and no offsets.
-    mutating func removeEmpty(_ group: String) {
-        // A pending member finds out when it joins.
-        classics[group]?.failParkedRequests(&context)
+    mutating func removeEmptyGroup(_ group: String) {
+        // A pending member gets `UNKNOWN_MEMBER_ID` when it joins.
+        classicGroups[group]?.failParkedRequests(&context)
         let isStored =
-            consumers.removeValue(forKey: group) != nil
-            || classics.removeValue(forKey: group).map { !$0.isUnused } == true
+            consumerGroups.removeValue(forKey: group) != nil
+            || classicGroups.removeValue(forKey: group).map { !$0.isUnused } == true
         if isStored { context.output.records.append(.groupRemoved(group)) }
         charge(group)
     }
 
     package func exists(_ group: String) -> Bool {
-        offsets[group] != nil || consumers[group] != nil || classics[group] != nil
-            || pending[group] != nil
+        offsets[group] != nil || consumerGroups[group] != nil || classicGroups[group] != nil
+            || pendingOffsets[group] != nil
     }
 
     /// Removes the offsets of deleted topics, so that a recreated topic does not inherit them.
@@ -282,8 +289,8 @@ struct Committer {
     var assignmentEpochs: [TopicPartition: Int32]
 
     /// Returns whether the member owns or is revoking the partition, and already had it in the request's epoch.
-    func has(_ partition: TopicPartition) -> Bool {
-        member.has(partition) && assignmentEpochs[partition] ?? 0 <= epoch
+    func owns(_ partition: TopicPartition) -> Bool {
+        member.owns(partition) && assignmentEpochs[partition] ?? 0 <= epoch
     }
 }
 
@@ -295,7 +302,7 @@ extension ConsumerGroup {
     func committer(_ request: OffsetCommitRequest) throws(Failure) -> Committer? {
         let id = request.member
         if id.isEmpty, request.epoch < 0 {
-            guard members.isEmpty else { throw .onlyMembersCommit(name, count: members.count) }
+            guard members.isEmpty else { throw .commitByNonMember(name, count: members.count) }
             return nil
         }
         let member = try member(id, instance: request.instance)

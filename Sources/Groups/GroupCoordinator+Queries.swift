@@ -3,12 +3,12 @@ package import Essentials
 extension GroupCoordinator {
     /// Returns the group's committed offsets, sorted; empty for an unknown group.
     package func offsets(of group: String, includingNegative: Bool = false) -> [CommittedOffset] {
-        offsets[group]?.sorted.filter { includingNegative || $0.isPosition } ?? []
+        offsets[group]?.sorted.filter { includingNegative || $0.hasValidOffset } ?? []
     }
 
     package func describe(_ group: String) -> GroupDescription? {
-        if let members = consumers[group] { return members.description(context.topics) }
-        if let members = classics[group] { return members.description(context.topics) }
+        if let members = consumerGroups[group] { return members.description(context.topics) }
+        if let members = classicGroups[group] { return members.description(context.topics) }
         guard offsets[group] != nil else { return nil }
         return GroupDescription(
             summary: GroupSummary(group: group, state: .empty, protocol: .none, memberCount: 0),
@@ -21,24 +21,30 @@ extension GroupCoordinator {
     package func checkOffsetFetch(
         of group: String, member id: String, epoch: Int32
     ) throws(Failure) {
-        guard let member = try consumers[group]?.member(id, instance: nil), member.epoch != epoch
+        guard let member = try consumerGroups[group]?.member(id, instance: nil),
+            member.epoch != epoch
         else { return }
         throw .staleEpoch(epoch, of: id, now: member.epoch)
     }
 
     /// Returns the subscription that the member has once the coordinator has accepted `heartbeat`.
     package func subscription(after heartbeat: MemberHeartbeat) -> Subscription {
-        let holder = heartbeat.instance.flatMap { consumers[heartbeat.group]?.instances[$0] }
-        let stored = consumers[heartbeat.group]?.members[holder ?? heartbeat.member]?.subscription
+        let holder = heartbeat.instance.flatMap {
+            consumerGroups[heartbeat.group]?.memberIDsByInstance[$0]
+        }
+        let stored = consumerGroups[heartbeat.group]?.members[holder ?? heartbeat.member]?
+            .subscription
         return Subscription(
             topics: heartbeat.topics ?? stored?.topics ?? [],
             pattern: heartbeat.topicPattern ?? stored?.pattern ?? "")
     }
 
     package var summaries: [GroupSummary] {
-        let withoutMembers = offsets.keys.filter { consumers[$0] == nil && classics[$0] == nil }
+        let withoutMembers = offsets.keys.filter {
+            consumerGroups[$0] == nil && classicGroups[$0] == nil
+        }
         let summaries =
-            consumers.values.map(\.summary) + classics.values.map(\.summary)
+            consumerGroups.values.map(\.summary) + classicGroups.values.map(\.summary)
             + withoutMembers.map {
                 GroupSummary(group: $0, state: .empty, protocol: .none, memberCount: 0)
             }

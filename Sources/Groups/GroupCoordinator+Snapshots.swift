@@ -7,7 +7,7 @@ import Essentials
 /// have them. The coordinator restores its state from its own records, which have one member each.
 extension GroupCoordinator {
     /// A group with a larger footprint has one snapshot for many changes.
-    private static let maxImmediateBytes = 128 << 10
+    private static let maxImmediateSnapshotBytes = 128 << 10
     /// A snapshot omits the members that exceed this size, so that it stays near the default limit of a batch.
     private static let maxMemberBytes = 900 << 10
 
@@ -16,8 +16,8 @@ extension GroupCoordinator {
         guard context.settings.storesKafkaRecords else { return }
         let changed = Set(context.output.records.filter(\.changesMembership).map(\.group))
         for group in changed.sorted() {
-            let bytes = consumers[group]?.footprint ?? classics[group]?.footprint ?? 0
-            if bytes <= Self.maxImmediateBytes {
+            let bytes = consumerGroups[group]?.footprint ?? classicGroups[group]?.footprint ?? 0
+            if bytes <= Self.maxImmediateSnapshotBytes {
                 writeSnapshot(of: group)
             } else if !context.deadlines.contains(.snapshot(group: group)) {
                 // X4: a change of one member must not cost as much as the whole group. Wait a second per megabyte.
@@ -38,14 +38,15 @@ extension GroupCoordinator {
     /// Writes the group's snapshot or its tombstone; a rebalancing group has another change ahead, and is skipped.
     mutating func writeSnapshot(of name: String) {
         context.deadlines.cancel(.snapshot(group: name))
-        guard let state = (consumers[name]?.summary ?? classics[name]?.summary)?.state else {
+        guard let state = (consumerGroups[name]?.summary ?? classicGroups[name]?.summary)?.state
+        else {
             return context.output.records.append(.snapshot(group: name, nil))
         }
         // A group without a generation is removed without a record, which would leave its snapshot behind.
         guard state == .stable || state == .empty, let group = describe(name), group.epoch > 0
         else { return }
-        let members = consumers[name]?.members ?? classics[name]?.members ?? [:]
-        let classic = classics[name]?.protocolInfo
+        let members = consumerGroups[name]?.members ?? classicGroups[name]?.members ?? [:]
+        let classic = classicGroups[name]?.protocolInfo
         // Later versions add only a timestamp and the instance id, and Burrow 1.2 cannot read them.
         let version: Int16 = group.members.contains { $0.instance != nil } ? 3 : 1
         var value = KafkaFieldWriter()

@@ -11,17 +11,17 @@ extension GroupCoordinator {
         while let due = context.deadlines.removeFirst(until: context.now) {
             switch due {
             case .session(let name):
-                consumers[name.group]?.sessionExpired(name.member, &context)
-                classics[name.group]?.sessionExpired(name.member, &context)
+                consumerGroups[name.group]?.sessionExpired(name.member, &context)
+                classicGroups[name.group]?.sessionExpired(name.member, &context)
                 groups.insert(name.group)
             case .rebalance(let name):
-                consumers[name.group]?.rebalanceTimedOut(name.member, &context)
+                consumerGroups[name.group]?.rebalanceTimedOut(name.member, &context)
                 groups.insert(name.group)
             case .assignment(let group):
-                consumers[group]?.assignmentIsDue(&context)
+                consumerGroups[group]?.handleAssignmentDeadline(&context)
                 groups.insert(group)
             case .phase(let group):
-                classics[group]?.phaseTimedOut(&context)
+                classicGroups[group]?.phaseTimedOut(&context)
                 groups.insert(group)
             case .snapshot(let group):
                 writeSnapshot(of: group)

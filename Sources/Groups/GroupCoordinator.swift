@@ -19,16 +19,16 @@ package struct GroupCoordinator: Sendable {
 
     var context: StepContext
     /// The groups whose current or last members use the KIP-848 protocol.
-    var consumers: [String: ConsumerGroup] = [:]
-    /// The classic groups, disjoint from `consumers`.
-    var classics: [String: ClassicGroup] = [:]
+    var consumerGroups: [String: ConsumerGroup] = [:]
+    /// The classic groups, disjoint from `consumerGroups`.
+    var classicGroups: [String: ClassicGroup] = [:]
     /// Committed offsets by group, including groups without members.
     var offsets: [String: GroupOffsets] = [:]
     /// Pending transactional offsets, by group and producer id.
-    var pending: [String: [Int64: PendingOffsets]] = [:]
+    var pendingOffsets: [String: [Int64: PendingOffsets]] = [:]
     /// Charged separately, so that a full group quota never blocks a transaction.
     var pendingAccounts: StateAccounts
-    private var stored: [String: StoredGroup] = [:]
+    private var replayedGroups: [String: StoredGroup] = [:]
 
     /// - Parameters:
     ///   - quota: limits the groups with their members and offsets.
@@ -60,65 +60,67 @@ package struct GroupCoordinator: Sendable {
 
     /// Applies a committed record, before `finishLoading`.
     package mutating func replay(_ record: GroupRecord, owner: Principal = .anonymous) {
-        stored[record.group, default: StoredGroup()].owner = owner
+        replayedGroups[record.group, default: StoredGroup()].owner = owner
         switch record {
         case .offset(let group, let committed):
             offsets[group, default: GroupOffsets()].set(committed)
         case .offsetRemoved(let group, let topicName, let partition):
             offsets[group]?.remove(topicName: topicName, partition: partition)
         case .pending(let group, let producerID, let offsets):
-            pending[group, default: [:]][producerID] = offsets
-            if pending[group]?.isEmpty == true { pending[group] = nil }
-        case .group(let group, let head):
-            stored[group, default: StoredGroup()].metadata = head
+            pendingOffsets[group, default: [:]][producerID] = offsets
+            if pendingOffsets[group]?.isEmpty == true { pendingOffsets[group] = nil }
+        case .group(let group, let metadata):
+            replayedGroups[group, default: StoredGroup()].metadata = metadata
         case .groupRemoved(let group):
-            stored[group]?.metadata = nil
+            replayedGroups[group]?.metadata = nil
         case .member(let group, let id, let member):
-            stored[group, default: StoredGroup()].members[id] = member
+            replayedGroups[group, default: StoredGroup()].members[id] = member
         case .memberRemoved(let group, let id):
-            stored[group]?.members[id] = nil
+            replayedGroups[group]?.members[id] = nil
         case .snapshot(let group, _):
-            stored[group]?.isSnapshotCurrent = true
+            replayedGroups[group]?.isSnapshotCurrent = true
         }
-        if record.changesMembership { stored[record.group]?.isSnapshotCurrent = false }
+        if record.changesMembership { replayedGroups[record.group]?.isSnapshotCurrent = false }
         // Drop deleted groups now: the log may hold far more of them than ever existed at once.
         let name = record.group
         if offsets[name]?.isEmpty == true { offsets[name] = nil }
-        if !exists(name), stored[name]?.metadata == nil, stored[name]?.members.isEmpty == true {
-            stored[name] = nil
+        if !exists(name), replayedGroups[name]?.metadata == nil,
+            replayedGroups[name]?.members.isEmpty == true
+        {
+            replayedGroups[name] = nil
         }
     }
 
     /// Builds the replayed groups and restarts their members' sessions.
     package mutating func finishLoading(now: MonotonicTime, wallClock: Int64) -> GroupOutput {
-        begin(now, wallClock)
+        beginStep(now, wallClock)
         removeOffsetsOfDeletedTopics()
-        for (name, group) in stored.sorted(by: { $0.key < $1.key }) {
+        for (name, group) in replayedGroups.sorted(by: { $0.key < $1.key }) {
             context.accounts.setOwner(group.owner, of: name)
             pendingAccounts.setOwner(group.owner, of: name)
-            chargePending(of: name)
+            chargePendingOffsets(of: name)
             guard group.metadata != nil || !group.members.isEmpty else {
                 charge(name)
                 continue
             }
-            if let head = group.metadata, head.classic != nil {
-                classics[name] = ClassicGroup(
-                    name: name, metadata: head, members: group.members, &context)
+            if let metadata = group.metadata, metadata.classic != nil {
+                classicGroups[name] = ClassicGroup(
+                    name: name, metadata: metadata, members: group.members, &context)
             } else {
                 let restored = ConsumerGroup(
                     name: name, metadata: group.metadata, members: group.members, &context)
-                consumers[name] = restored
+                consumerGroups[name] = restored
                 // The target was current, so these partitions were created after the previous coordinator computed it.
-                if let head = group.metadata, head.assignmentEpoch == head.epoch {
+                if let metadata = group.metadata, metadata.assignmentEpoch == metadata.epoch {
                     initializeOffsets(restored.partitionsWithoutTarget(context.topics), of: name)
                 }
             }
             finishStep(name)
         }
         scheduleSnapshots(
-            of: stored.filter { $1.metadata != nil && !$1.isSnapshotCurrent }.map(\.key))
-        stored = [:]
-        return end()
+            of: replayedGroups.filter { $1.metadata != nil && !$1.isSnapshotCurrent }.map(\.key))
+        replayedGroups = [:]
+        return endStep()
     }
 
     // MARK: Steps
@@ -129,11 +131,12 @@ package struct GroupCoordinator: Sendable {
     package mutating func step(
         _ input: GroupInput, by caller: Principal? = nil, now: MonotonicTime, wallClock: Int64
     ) -> GroupOutput {
-        begin(now, wallClock)
+        beginStep(now, wallClock)
         (context.caller, context.isGroupNew) = (caller, false)
         switch input {
-        case .join(let request, let stream, let releasesAtOnce):
-            var open = ConsumerGroup.OpenStream(stream: stream, revokesImmediately: releasesAtOnce)
+        case .join(let request, let stream, let revokesImmediately):
+            var open = ConsumerGroup.OpenStream(
+                stream: stream, revokesImmediately: revokesImmediately)
             open.lastSent = Set(request.owned ?? [])
             do throws(Failure) {
                 _ = try join(request, open)
@@ -143,7 +146,7 @@ package struct GroupCoordinator: Sendable {
         case .streamEnded(let stream, let isGone):
             // Expected race: the member has already left or opened another stream.
             if let member = context.streams.removeValue(forKey: stream) {
-                consumers[member.group]?.streamEnded(member.member, isGone: isGone, &context)
+                consumerGroups[member.group]?.streamEnded(member.member, isGone: isGone, &context)
                 finishStep(member.group)
             }
         case .heartbeat(let request, let call):
@@ -180,19 +183,21 @@ package struct GroupCoordinator: Sendable {
         case .settingsChanged(let settings):
             let hadSnapshots = context.settings.storesKafkaRecords
             context.settings = settings
-            if !hadSnapshots { scheduleSnapshots(of: Array(consumers.keys) + classics.keys) }
+            if !hadSnapshots {
+                scheduleSnapshots(of: Array(consumerGroups.keys) + classicGroups.keys)
+            }
         case .tick:
             tick()
         }
-        return end()
+        return endStep()
     }
 
-    private mutating func begin(_ now: MonotonicTime, _ wallClock: Int64) {
+    private mutating func beginStep(_ now: MonotonicTime, _ wallClock: Int64) {
         context.now = now
         context.wallClock = wallClock
     }
 
-    private mutating func end() -> GroupOutput {
+    private mutating func endStep() -> GroupOutput {
         updateSnapshots()
         var last: String?
         for record in context.output.records where record.group != last {
@@ -200,7 +205,7 @@ package struct GroupCoordinator: Sendable {
             charge(record.group)
         }
         if !context.deadlines.contains(.retention),
-            !consumers.isEmpty || !classics.isEmpty || !offsets.isEmpty
+            !consumerGroups.isEmpty || !classicGroups.isEmpty || !offsets.isEmpty
         {
             context.deadlines.set(
                 .retention, to: context.now + context.settings.retentionCheckInterval)
@@ -225,15 +230,15 @@ package struct GroupCoordinator: Sendable {
 
     /// Finishes a step for one group: downgrades it if needed, emits its changes and updates its charge.
     mutating func finishStep(_ group: String, requester: String? = nil) {
-        if consumers[group]?.hasOnlyClassicMembers == true,
-            let left = consumers.removeValue(forKey: group)
+        if consumerGroups[group]?.hasOnlyClassicMembers == true,
+            let left = consumerGroups.removeValue(forKey: group)
         {
-            classics[group] = ClassicGroup(left, &context)
+            classicGroups[group] = ClassicGroup(left, &context)
         }
-        classics[group]?.finishStep(&context)
-        if classics[group]?.isUnused == true { classics[group] = nil }
+        classicGroups[group]?.finishStep(&context)
+        if classicGroups[group]?.isUnused == true { classicGroups[group] = nil }
         let unstable = unstablePartitions(of: group)
-        consumers[group]?.finishStep(
+        consumerGroups[group]?.finishStep(
             requester: requester, offsets: offsets[group], unstable: unstable, &context)
         charge(group)
     }
@@ -245,13 +250,14 @@ package struct GroupCoordinator: Sendable {
             removeOffsetsOfDeletedTopics()
         }
         var affected: Set<String> = []
-        for group in Array(consumers.keys) {
-            let isOutdated = consumers[group]?.topicsChanged(changed, topics) == true
+        for group in Array(consumerGroups.keys) {
+            let isOutdated = consumerGroups[group]?.topicsChanged(changed, topics) == true
             if isOutdated { affected.insert(group) }
         }
-        for group in consumers.values.filter({ $0.classicCount > 0 }).map(\.name).sorted() {
-            let keepsMore = consumers[group]?.reserveClassicPartitions(&context) == true
-            if keepsMore { affected.insert(group) }
+        for group in consumerGroups.values.filter({ $0.classicCount > 0 }).map(\.name).sorted() {
+            let hasReservedPartitions =
+                consumerGroups[group]?.reserveClassicPartitions(&context) == true
+            if hasReservedPartitions { affected.insert(group) }
         }
         initializeNewPartitions(of: changed, since: old)
         for group in affected.sorted() { finishStep(group) }

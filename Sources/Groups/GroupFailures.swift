@@ -8,7 +8,7 @@ extension Failure {
             "'\(member)' is not a member of group '\(group)'; join again")
     }
 
-    static func hasLeft(_ member: String, _ group: String) -> Failure {
+    static func memberLeft(_ member: String, _ group: String) -> Failure {
         Failure(.unknownMemberID, "member '\(member)' has left group '\(group)'")
     }
 
@@ -61,7 +61,7 @@ extension Failure {
             "group '\(group)' is rebalancing; commit and join again")
     }
 
-    static func onlyMembersCommit(_ group: String, count: Int) -> Failure {
+    static func commitByNonMember(_ group: String, count: Int) -> Failure {
         Failure(
             .unknownMemberID,
             "only members can commit while group '\(group)' is active; stop its \(count) members to "

@@ -10,7 +10,7 @@ enum Footprint {
     /// A partition that the coordinator assigns, in all indexes.
     static let partition = 256
     /// The tables for the offsets of one topic.
-    static let topicOfOffsets = 256
+    static let topicOffsetTables = 256
     /// An entry of a set or dictionary of topic ids.
     static let topicID = 48
     static let patternInstruction = 96
@@ -31,7 +31,9 @@ extension GroupMember {
     /// The footprint including the index entries for every partition that a classic member lists.
     var footprintInConsumerGroup: Int {
         guard isClassic else { return footprint }
-        let named = (sentPartitions + partitionsAtJoin).reduce(0) { $0 + $1.numbers.count }
+        let named = (classicAssignedPartitions + ownedPartitionsAtJoin).reduce(0) {
+            $0 + $1.numbers.count
+        }
         return footprint + named * Footprint.partition
     }
 }
@@ -71,27 +73,28 @@ extension StepContext {
 extension GroupCoordinator {
     /// Returns whether the group has neither offsets nor members, so that a request counts as creating it.
     func isNew(_ group: String) -> Bool {
-        offsets[group] == nil && consumers[group]?.members.isEmpty != false
-            && classics[group]?.members.isEmpty != false
+        offsets[group] == nil && consumerGroups[group]?.members.isEmpty != false
+            && classicGroups[group]?.members.isEmpty != false
     }
 
     /// Returns 0 if the group does not exist.
     func footprint(of group: String) -> Int {
         guard exists(group) else { return 0 }
-        let members = consumers[group]?.footprint ?? classics[group]?.footprint ?? 0
+        let members = consumerGroups[group]?.footprint ?? classicGroups[group]?.footprint ?? 0
         let bytes = Footprint.group(group) + members + (offsets[group]?.footprint ?? 0)
-        guard group.excessBytes > 0 else { return bytes }
+        guard group.longIDOverhead > 0 else { return bytes }
         // The key of each record has the name, and one step may write them all.
-        let memberCount = consumers[group]?.members.count ?? classics[group]?.members.count ?? 0
-        return bytes + group.excessBytes * (memberCount + (offsets[group]?.count ?? 0))
+        let memberCount =
+            consumerGroups[group]?.members.count ?? classicGroups[group]?.members.count ?? 0
+        return bytes + group.longIDOverhead * (memberCount + (offsets[group]?.count ?? 0))
     }
 
     mutating func charge(_ group: String) {
         context.accounts.charge(footprint(of: group), for: group)
     }
 
-    mutating func chargePending(of group: String) {
+    mutating func chargePendingOffsets(of group: String) {
         pendingAccounts.charge(
-            pending[group]?.values.reduce(0) { $0 + $1.footprint } ?? 0, for: group)
+            pendingOffsets[group]?.values.reduce(0) { $0 + $1.footprint } ?? 0, for: group)
     }
 }

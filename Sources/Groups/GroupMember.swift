@@ -34,7 +34,7 @@ package struct GroupMember: Equatable, Sendable {
     /// classic group this is the generation.
     package var epoch: Int32 = 0
     /// The highest epoch that the member has sent; it may not have seen later ones.
-    package var knownEpoch: Int32 = 0
+    package var acknowledgedEpoch: Int32 = 0
     /// The partitions that the member may consume.
     package var assigned: Set<TopicPartition> = []
     /// The partitions that it was asked to revoke and may still be processing.
@@ -64,7 +64,7 @@ package struct GroupMember: Equatable, Sendable {
     /// Whether the member owns exactly its target assignment.
     var isReconciled: Bool { revoking.isEmpty && assigned == target }
 
-    func has(_ partition: TopicPartition) -> Bool {
+    func owns(_ partition: TopicPartition) -> Bool {
         assigned.contains(partition) || revoking.contains(partition)
     }
 }

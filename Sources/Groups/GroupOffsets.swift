@@ -4,12 +4,12 @@ import Essentials
 struct GroupOffsets: Sendable {
     private var byTopic: [TopicID: [Int32: CommittedOffset]] = [:]
     /// Records are keyed by topic name, so each name maps only to its latest topic id.
-    private var ids: [String: TopicID] = [:]
+    private var topicIDsByName: [String: TopicID] = [:]
 
     /// The sum of the footprints of the offsets.
     private var offsetBytes = 0
 
-    var footprint: Int { offsetBytes + byTopic.count * Footprint.topicOfOffsets }
+    var footprint: Int { offsetBytes + byTopic.count * Footprint.topicOffsetTables }
     var count: Int { byTopic.values.reduce(0) { $0 + $1.count } }
     var isEmpty: Bool { byTopic.isEmpty }
     var topics: Dictionary<TopicID, [Int32: CommittedOffset]>.Keys { byTopic.keys }
@@ -26,7 +26,7 @@ struct GroupOffsets: Sendable {
     mutating func set(_ committed: CommittedOffset) {
         let topic = committed.partition.topic
         // The topic was recreated: drop the offsets of the old one.
-        if let old = ids.updateValue(topic, forKey: committed.topicName), old != topic {
+        if let old = topicIDsByName.updateValue(topic, forKey: committed.topicName), old != topic {
             offsetBytes -=
                 byTopic.removeValue(forKey: old)?.values.reduce(0) { $0 + $1.footprint } ?? 0
         }
@@ -43,14 +43,14 @@ struct GroupOffsets: Sendable {
         offsetBytes -= removed.footprint
         if byTopic[partition.topic]?.isEmpty == true {
             byTopic[partition.topic] = nil
-            ids[removed.topicName] = nil
+            topicIDsByName[removed.topicName] = nil
         }
         return removed
     }
 
     /// Applies a tombstone, which identifies the topic by name.
     mutating func remove(topicName: String, partition: Int32) {
-        guard let topic = ids[topicName] else { return }
+        guard let topic = topicIDsByName[topicName] else { return }
         remove(TopicPartition(topic: topic, partition: partition))
     }
 

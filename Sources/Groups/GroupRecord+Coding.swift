@@ -42,10 +42,10 @@ extension GroupRecord {
             key.write(KeyKind.snapshot)
             key.write(group)
             return StoredRecord(key: key.bytes, value: value)
-        case .group(let group, let head):
+        case .group(let group, let metadata):
             key.write(KeyKind.group)
             key.write(group)
-            return StoredRecord(key: key.bytes, value: head.wire.storedBytes)
+            return StoredRecord(key: key.bytes, value: metadata.wire.storedBytes)
         case .groupRemoved(let group):
             key.write(KeyKind.group)
             key.write(group)
@@ -245,7 +245,7 @@ extension GroupMember {
         wire.assignor = assignor
         wire.clientAssignors = clientAssignors
         wire.memberEpoch = epoch
-        wire.previousMemberEpoch = knownEpoch
+        wire.previousMemberEpoch = acknowledgedEpoch
         wire.assigned = stored(assigned)
         wire.revoking = stored(revoking)
         wire.target = stored(target)
@@ -276,7 +276,7 @@ extension GroupMember {
         assignor = wire.assignor
         clientAssignors = wire.clientAssignors
         epoch = wire.memberEpoch
-        knownEpoch = min(wire.previousMemberEpoch, wire.memberEpoch)
+        acknowledgedEpoch = min(wire.previousMemberEpoch, wire.memberEpoch)
         assigned = try partitions(wire.assigned)
         revoking = try partitions(wire.revoking)
         target = try partitions(wire.target)

@@ -26,7 +26,7 @@ package struct CommittedOffset: Equatable, Sendable {
     }
 
     /// False for the negative offsets with which Kafka clients reset a group; only they read such offsets back.
-    var isPosition: Bool { offset >= 0 }
+    var hasValidOffset: Bool { offset >= 0 }
 }
 
 /// A record of `__consumer_offsets`; the latest value of each key wins.

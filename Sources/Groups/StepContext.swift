@@ -88,7 +88,7 @@ enum GroupDeadline: Hashable, Sendable {
     case session(MemberName)
     /// The member's deadline to revoke partitions or to rejoin.
     case rebalance(MemberName)
-    /// The deadline handled by `assignmentIsDue`.
+    /// The deadline handled by `handleAssignmentDeadline`.
     case assignment(group: String)
     /// The end of a classic group's current phase.
     case phase(group: String)

@@ -21,36 +21,38 @@ struct FrameHeader: Equatable, Sendable {
 /// Finds the frame headers in a byte stream, regardless of how it is fragmented.
 struct FrameScanner: Sendable {
     /// The bytes to skip before the next header.
-    private var rest: Int
-    private var high: UInt64 = 0
+    private var bytesToSkip: Int
+    private var headerPrefix: UInt64 = 0
     private var headerBytes = 0
 
     /// - Parameter preface: how many bytes precede the first frame.
     init(preface: Int) {
-        rest = preface
+        bytesToSkip = preface
     }
 
     /// Returns the next complete header and advances `index` past it, or returns `nil` at the end of `bytes`.
     mutating func next(_ bytes: UnsafeRawBufferPointer, _ index: inout Int) -> FrameHeader? {
-        let skipped = min(rest, bytes.count - index)
+        let skipped = min(bytesToSkip, bytes.count - index)
         index += skipped
-        rest -= skipped
-        guard rest == 0 else { return nil }
+        bytesToSkip -= skipped
+        guard bytesToSkip == 0 else { return nil }
         while index < bytes.count {
             let byte = bytes[index]
             index += 1
             headerBytes += 1
             guard headerBytes == FrameHeader.size else {
-                high = high << 8 | UInt64(byte)
+                headerPrefix = headerPrefix << 8 | UInt64(byte)
                 continue
             }
             // The first eight bytes are length (3), type, flags and three of the stream's id.
-            let id = UInt32(truncatingIfNeeded: high << 8 | UInt64(byte)) & 0x7fff_ffff
+            let id = UInt32(truncatingIfNeeded: headerPrefix << 8 | UInt64(byte)) & 0x7fff_ffff
             let header = FrameHeader(
-                length: Int(high >> 40), type: UInt8(truncatingIfNeeded: high >> 32),
-                flags: UInt8(truncatingIfNeeded: high >> 24), streamID: Int32(bitPattern: id))
-            rest = header.length
-            high = 0
+                length: Int(headerPrefix >> 40),
+                type: UInt8(truncatingIfNeeded: headerPrefix >> 32),
+                flags: UInt8(truncatingIfNeeded: headerPrefix >> 24),
+                streamID: Int32(bitPattern: id))
+            bytesToSkip = header.length
+            headerPrefix = 0
             headerBytes = 0
             return header
         }

@@ -19,7 +19,7 @@ struct FrameValidator: Sendable {
     private static let creditPerSentFrame = 2
     /// A smaller DATA frame that does not end its stream counts as idle.
     private static let smallData = 16
-    private static let rememberedResets = 256
+    private static let maxTrackedResets = 256
 
     private let maxHeaderFrameBytes: Int
     private var credit = maxCredit
@@ -30,7 +30,7 @@ struct FrameValidator: Sendable {
     private var skippedIDs = 0..<0
     /// Streams that the server reset recently, for which frames may still be in flight.
     private var resets: [Int32] = []
-    private var forgottenReset: Int32 = 0
+    private var maxUntrackedResetID: Int32 = 0
 
     /// - Parameters:
     ///   - maxHeaderListBytes: the limit advertised to the client.
@@ -75,15 +75,15 @@ struct FrameValidator: Sendable {
 
     /// Records that the server reset a stream.
     mutating func sentReset(of streamID: Int32) {
-        if resets.count == Self.rememberedResets {
-            forgottenReset = max(forgottenReset, resets.removeFirst())
+        if resets.count == Self.maxTrackedResets {
+            maxUntrackedResetID = max(maxUntrackedResetID, resets.removeFirst())
         }
         resets.append(streamID)
     }
 
     /// Rejects a frame for a closed stream, unless the server reset that stream.
     func validateClosed(_ id: Int32) -> Decision {
-        if id <= forgottenReset || resets.contains(id) { return .handle }
+        if id <= maxUntrackedResetID || resets.contains(id) { return .handle }
         if skippedIDs.contains(Int(id)) {
             return .refuse(.protocolError, "stream \(id) was opened after a later one")
         }

@@ -57,8 +57,8 @@ extension HTTP2Connection {
         receive(buffer)
         drain()
         if case .postponed = input { return }
-        guard isReadWanted else { return }
-        isReadWanted = false
+        guard isReadDeferred else { return }
+        isReadDeferred = false
         context?.read()
     }
 

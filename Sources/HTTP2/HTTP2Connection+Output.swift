@@ -13,7 +13,7 @@ extension HTTP2Connection {
     /// Sends what is queued, at the end of this read cycle or event-loop tick.
     func setNeedsDrain() {
         // The end of a read cycle, or of a call into nghttp2, drains anyway.
-        guard !isInReadCycle, depth == 0 else { return }
+        guard !isInReadCycle, callbackDepth == 0 else { return }
         scheduleDrain()
     }
 
@@ -30,7 +30,7 @@ extension HTTP2Connection {
 
     /// Writes nghttp2's pending frames while the channel is writable.
     func drain() {
-        guard let session, let context, depth == 0 else { return }
+        guard let session, let context, callbackDepth == 0 else { return }
         withCallbacks {
             var written = 0
             repeat {

@@ -80,7 +80,7 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
     var streamAdmission = StreamAdmission.open
     private(set) var context: ChannelHandlerContext?
     /// How many calls into nghttp2 that may call back are on the stack.
-    private(set) var depth = 0
+    private(set) var callbackDepth = 0
     /// The most recent protocol error.
     var lastProtocolError: String?
     /// Whether the peer's SETTINGS have arrived, which proves that it uses HTTP/2.
@@ -93,7 +93,7 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
     // Input.
     var input = Input.flowing
     /// The channel wanted to read while `input` was postponed.
-    var isReadWanted = false
+    var isReadDeferred = false
     /// Whether more input may arrive before `channelReadComplete`.
     var isInReadCycle = false
     /// The header block that is arriving; blocks are never interleaved.
@@ -122,16 +122,16 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
         didSet { if silenceLimit != oldValue { restartKeepAlive() } }
     }
     var newestStreamAtCheck: Int32 = 0
-    var contactPings: RepeatedTask?
-    var firstContactPing: UInt64?
-    var newestContactPing: NIODeadline?
-    /// The oldest unacknowledged PING of `confirmContact`.
-    var awaitedContactPing: NIODeadline?
-    /// The send time of the newest acknowledged PING of `confirmContact`.
+    var pingTimer: RepeatedTask?
+    var firstPingNanoseconds: UInt64?
+    var lastPingSentAt: NIODeadline?
+    /// The oldest unacknowledged liveness PING.
+    var outstandingPingSentAt: NIODeadline?
+    /// The send time of the newest acknowledged liveness PING.
     package internal(set) var lastContact: NIODeadline?
     /// The smaller of the last two PING round-trip times, which ignores a single outlier.
-    package internal(set) var contactDelay: Duration?
-    var lastContactDelay: Duration?
+    package internal(set) var roundTripTime: Duration?
+    var lastRoundTripSample: Duration?
 
     package init(
         role: Role, settings: HTTP2Settings, eventLoop: any EventLoop,
@@ -193,7 +193,7 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
 
     package func read(context: ChannelHandlerContext) {
         if case .postponed = input {
-            isReadWanted = true
+            isReadDeferred = true
         } else {
             context.read()
         }
@@ -259,8 +259,8 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
         }
         keepAliveCheck?.cancel()
         keepAliveCheck = nil
-        contactPings?.cancel()
-        contactPings = nil
+        pingTimer?.cancel()
+        pingTimer = nil
         let isClosedByPeer = if case .peer = end { true } else { false }
         while let stream = streams.last {
             stream.isClosedByPeer = isClosedByPeer
@@ -271,7 +271,7 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
         let delegate = delegate
         self.delegate = nil
         delegate?.connectionEnded(self, end)
-        if depth == 0 { freeSession() }
+        if callbackDepth == 0 { freeSession() }
     }
 
     private func freeSession() {
@@ -295,11 +295,11 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
 
     /// Runs `body`, from which nghttp2 may call back, then performs the work that the callbacks deferred.
     func withCallbacks<Result>(_ body: () -> Result) -> Result {
-        depth += 1
+        callbackDepth += 1
         // A callback may drop the last reference to this connection.
         let result = withExtendedLifetime(self) { body() }
-        depth -= 1
-        guard depth == 0 else { return result }
+        callbackDepth -= 1
+        guard callbackDepth == 0 else { return result }
         if isEnded {
             freeSession()
         } else if !writableStreams.isEmpty {

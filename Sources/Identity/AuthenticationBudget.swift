@@ -8,34 +8,34 @@ package import Essentials
 /// an attacker that the guess is wrong.
 package struct AuthenticationBudget: Sendable {
     /// The key of a budget.
-    private enum Payer: Hashable, Sendable {
+    private enum BudgetKey: Hashable, Sendable {
         case global
         case host(String)
         case user(Principal, host: String)
     }
 
     private struct Waiter {
-        var payer: Payer
+        var key: BudgetKey
         var host: String
         var connection: ObjectIdentifier
-        var since: MonotonicTime
+        var queuedAt: MonotonicTime
         /// When the connection is due to retry.
-        var due: MonotonicTime
+        var retryAt: MonotonicTime
     }
 
     private static let credit = Duration.seconds(10)
     /// The most that one failure takes from a budget.
     private static let maxCharge = Duration.seconds(1)
-    private static let maxPayers = 10_000
+    private static let maxBuckets = 10_000
     private static let maxWaiters = 256
     private static let maxWaitersOfHost = 64
     private static let maxWait = Duration.seconds(10)
     /// The interval between two waiters, if the first one succeeds.
-    private static let spacing = Duration.milliseconds(10)
+    private static let waiterSpacing = Duration.milliseconds(10)
     /// A waiter that is this late has closed its connection.
-    private static let grace = Duration.milliseconds(250)
+    private static let retryGracePeriod = Duration.milliseconds(250)
 
-    private var buckets: [Payer: TokenBucket] = [:]
+    private var buckets: [BudgetKey: TokenBucket] = [:]
     /// In the order of their arrival.
     private var waiters: [Waiter] = []
 
@@ -45,44 +45,45 @@ package struct AuthenticationBudget: Sendable {
     ///
     /// - Throws: `THROTTLING_QUOTA_EXCEEDED`. With `retryDelayMilliseconds`, the connection is queued and must retry
     ///   after that time; without it, the queue is full or the wait has timed out.
-    package mutating func admitGuess(
-        at user: Principal, by caller: Caller, now: MonotonicTime
+    package mutating func admitPasswordAttempt(
+        for user: Principal, by caller: Caller, now: MonotonicTime
     ) throws(Failure) {
-        let payer = Payer.user(user, host: caller.host)
-        try admit(caller, to: payer, after: debt(of: payer, now: now), now: now)
+        let key = BudgetKey.user(user, host: caller.host)
+        try admit(caller, to: key, after: debt(of: key, now: now), now: now)
     }
 
     /// Admits the costly check of a password or a signature; a host without recent failures never waits.
     ///
-    /// - Throws: as `admitGuess` does.
+    /// - Throws: as `admitPasswordAttempt` does.
     package mutating func admitCheck(of caller: Caller, now: MonotonicTime) throws(Failure) {
-        let payer = Payer.host(caller.host)
-        let hasFailed = buckets[payer].map { now - $0.fullAt < Self.credit } ?? false
-        let wait = max(debt(of: payer, now: now), debt(of: .global, now: now))
-        try admit(caller, to: payer, after: hasFailed ? wait : .zero - Self.credit, now: now)
+        let key = BudgetKey.host(caller.host)
+        let hasFailed = buckets[key].map { now - $0.fullAt < Self.credit } ?? false
+        let wait = max(debt(of: key, now: now), debt(of: .global, now: now))
+        try admit(caller, to: key, after: hasFailed ? wait : .zero - Self.credit, now: now)
     }
 
-    /// Returns the time until the payer is within its credit again; negative while credit is left.
-    private func debt(of payer: Payer, now: MonotonicTime) -> Duration {
-        (buckets[payer]?.debt(now: now) ?? .zero) - Self.credit
+    /// Returns the time until the budget is within its credit again; negative while credit is left.
+    private func debt(of key: BudgetKey, now: MonotonicTime) -> Duration {
+        (buckets[key]?.debt(now: now) ?? .zero) - Self.credit
     }
 
     private mutating func admit(
-        _ caller: Caller, to payer: Payer, after debt: Duration, now: MonotonicTime
+        _ caller: Caller, to key: BudgetKey, after debt: Duration, now: MonotonicTime
     ) throws(Failure) {
-        waiters.removeAll { now - $0.due > Self.grace }
-        let index = waiters.firstIndex { $0.connection == caller.connection && $0.payer == payer }
-        let ahead = waiters[..<(index ?? waiters.count)].count { $0.payer == payer }
+        waiters.removeAll { now - $0.retryAt > Self.retryGracePeriod }
+        let index = waiters.firstIndex { $0.connection == caller.connection && $0.key == key }
+        let ahead = waiters[..<(index ?? waiters.count)].count { $0.key == key }
         // An attempt whose failure would cause no debt delays no other. If it queued, steady arrivals would keep the
         // queue full.
         let mayProceed = debt + (ahead == 0 ? .zero : Self.maxCharge) <= .zero
-        let delay = min(max(debt, .zero), .seconds(1)) + Self.spacing * ahead + .milliseconds(1)
+        let delay =
+            min(max(debt, .zero), .seconds(1)) + Self.waiterSpacing * ahead + .milliseconds(1)
         var failure = Failure(
             status: .resourceExhausted, code: .throttlingQuotaExceeded,
             "too many authentication attempts from this address have failed; check the password or token, and "
                 + "try again in a moment", isUnprocessed: true)
-        if let index, !mayProceed, now - waiters[index].since < Self.maxWait {
-            waiters[index].due = now + delay
+        if let index, !mayProceed, now - waiters[index].queuedAt < Self.maxWait {
+            waiters[index].retryAt = now + delay
         } else if let index {
             waiters.remove(at: index)
             if mayProceed { return }
@@ -95,8 +96,8 @@ package struct AuthenticationBudget: Sendable {
             else { throw failure }
             waiters.append(
                 Waiter(
-                    payer: payer, host: host, connection: caller.connection, since: now,
-                    due: now + delay))
+                    key: key, host: host, connection: caller.connection, queuedAt: now,
+                    retryAt: now + delay))
         }
         failure.retryDelayMilliseconds = Int16(clamping: delay.milliseconds)
         throw failure
@@ -117,13 +118,13 @@ package struct AuthenticationBudget: Sendable {
         charge(.milliseconds(500), to: .user(user, host: host), now: now)
     }
 
-    private mutating func charge(_ time: Duration, to payer: Payer, now: MonotonicTime) {
-        if buckets.count >= Self.maxPayers {
+    private mutating func charge(_ time: Duration, to key: BudgetKey, now: MonotonicTime) {
+        if buckets.count >= Self.maxBuckets {
             // Keeps the largest debts, so that a flood of names cannot clear them.
             let kept = buckets.sorted { $0.value.fullAt > $1.value.fullAt }.prefix(
-                Self.maxPayers / 2)
+                Self.maxBuckets / 2)
             buckets = Dictionary(uniqueKeysWithValues: kept.map { ($0.key, $0.value) })
         }
-        buckets[payer, default: TokenBucket()].take(time, now: now)
+        buckets[key, default: TokenBucket()].take(time, now: now)
     }
 }

@@ -38,7 +38,7 @@ package enum Digest: Sendable {
     /// Verifies a signature.
     ///
     /// - Parameter publicKey: a SubjectPublicKeyInfo in DER.
-    func verifies(_ signature: [UInt8], of message: [UInt8], publicKey: [UInt8]) -> Bool {
+    func verifySignature(_ signature: [UInt8], of message: [UInt8], publicKey: [UInt8]) -> Bool {
         let key = publicKey.withUnsafeBufferPointer { bytes in
             var start = bytes.baseAddress
             return d2i_PUBKEY(nil, &start, bytes.count)

@@ -52,7 +52,7 @@ package struct PrincipalMapping: Sendable {
             if rule.letterCase == "L" { name = Self.changingCase(of: name, by: \.lowercaseMapping) }
             if rule.letterCase == "U" { name = Self.changingCase(of: name, by: \.uppercaseMapping) }
             let user = Principal(name: name)
-            return user.isOrdinary ? user : nil
+            return user.isValidUserName ? user : nil
         }
         return nil
     }

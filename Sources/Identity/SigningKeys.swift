@@ -56,7 +56,7 @@ package struct SigningKeys: Equatable, Sendable {
             ? DER.integers(Array(signature[..<half]), Array(signature[half...])) : signature
         return keys.contains { key in
             (id.isEmpty || key.id.hasSameBytes(as: id)) && key.algorithms.contains(algorithm)
-                && digest.verifies(encoded, of: message, publicKey: key.encoded)
+                && digest.verifySignature(encoded, of: message, publicKey: key.encoded)
         }
     }
 }

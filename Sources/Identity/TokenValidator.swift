@@ -52,8 +52,8 @@ package struct TokenValidator: Sendable {
             named.contains { audiences.contains(where: $0.hasSameBytes) }, "is for another audience"
         )
         let user = Principal(name: claims[userClaim].stringValue)
-        try require(user.isOrdinary, "names no user in its claim '\(userClaim)'")
-        // X7: what is opened before the token expires ends when it does, as in Kafka; the tolerance is for late arrivals.
+        try require(user.isValidUserName, "names no user in its claim '\(userClaim)'")
+        // X7: as in Kafka, a session ends when its token expires; the clock skew applies only to a token presented later.
         let expiry = end - Self.clockSkew
         return (user, Int64(min(seconds < expiry ? expiry : end, 1e12) * 1000))
     }

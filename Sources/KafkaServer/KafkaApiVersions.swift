@@ -23,14 +23,16 @@ struct KafkaApiVersions: Sendable {
     ]
 
     /// The entry of ApiVersions itself, which comes last in a response.
-    private static let own = advertised(KafkaAPITable.entries) { $0 == Kafka.ApiVersions.key }
+    private static let apiVersionsEntry = advertised(KafkaAPITable.entries) {
+        $0 == Kafka.ApiVersions.key
+    }
 
     func apiVersions(_: Kafka.ApiVersions.Request, for call: KafkaCall<Kafka.ApiVersions>) {
-        let all = Self.advertised(entries) { $0 != Kafka.ApiVersions.key } + Self.own
+        let all = Self.advertised(entries) { $0 != Kafka.ApiVersions.key } + Self.apiVersionsEntry
         call.respond(Kafka.ApiVersions.Response(apiKeys: all, featuresOf: image()))
     }
 
-    /// Returns the ending for an unsupported request: a disconnect, or for `ApiVersions` a version 0 error response.
+    /// Returns the outcome of an unsupported request: a disconnect, or for `ApiVersions` a version 0 error response.
     static func rejection(of header: KafkaRequestHeader, route: KafkaRoute?)
         -> KafkaExchange.Outcome
     {
@@ -38,10 +40,11 @@ struct KafkaApiVersions: Sendable {
             let name = route?.name ?? "API \(header.apiKey)"
             return .disconnect(reason: "version \(header.version) of \(name) is not supported")
         }
-        let response = Kafka.ApiVersions.Response(error: .unsupportedVersion, apiKeys: own)
+        let response = Kafka.ApiVersions.Response(
+            error: .unsupportedVersion, apiKeys: apiVersionsEntry)
         return .response(
             Kafka.ApiVersions.frame(response, version: 0, correlationID: header.correlationID),
-            owners: [])
+            reservations: [])
     }
 
     private static func advertised(

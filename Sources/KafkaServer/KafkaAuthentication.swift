@@ -8,12 +8,12 @@ import NodeCore
 
 /// The SASL authentication state of one connection (KIP-43, KIP-152, KIP-255, KIP-368).
 ///
-/// States: *idle*, authenticated or anonymous; *chosen*, after `SaslHandshake`; *challenged*, during SCRAM; *failed*,
+/// States: *idle*, authenticated or anonymous; *mechanism selected*, after `SaslHandshake`; *challenged*, during SCRAM; *failed*,
 /// which is final.
 final class KafkaAuthentication {
     private enum Phase {
         case idle
-        case chosen(mechanism: String)
+        case mechanismSelected(mechanism: String)
         case challenged(ScramChallenge)
         case failed
     }
@@ -29,7 +29,7 @@ final class KafkaAuthentication {
     private var phase = Phase.idle
     private var hasAuthenticated = false
     /// After `SaslHandshake` version 0, both sides send SASL messages with only a size prefix.
-    private var usesBareMessages = false
+    private var usesRawSASLMessages = false
 
     init(_ caller: Caller, security: NodeSecurity) {
         self.caller = caller
@@ -43,15 +43,15 @@ final class KafkaAuthentication {
     var isRequired: Bool { authenticator.requiresAuthentication(caller) }
 
     /// Whether the client's next frame is a SASL message without a request header.
-    var expectsBareMessage: Bool {
+    var expectsRawSASLMessage: Bool {
         switch phase {
-        case .chosen, .challenged: usesBareMessages
+        case .mechanismSelected, .challenged: usesRawSASLMessages
         case .idle, .failed: false
         }
     }
 
     /// Whether the password or token that the client has authenticated with is still valid.
-    var isCurrent: Bool { authenticator.isCurrent(caller) }
+    var hasValidCredential: Bool { authenticator.isCurrent(caller) }
 
     func makeGrants(for caller: Caller) -> Grants? { Grants(of: caller, security) }
 
@@ -69,7 +69,7 @@ final class KafkaAuthentication {
                 audit.credentialsMissing(caller, for: "kafka/\(key)")
                 return "the client has not authenticated"
             }
-            return isCurrent ? nil : "the password or token is no longer valid"
+            return hasValidCredential ? nil : "the password or token is no longer valid"
         }
     }
 
@@ -79,7 +79,8 @@ final class KafkaAuthentication {
             _ request: Kafka.SaslHandshake.Request, for call: KafkaCall<Kafka.SaslHandshake>
         ) {
             call.respond(
-                call.exchange.authentication.choose(request.mechanism, version: call.version))
+                call.exchange.authentication.selectMechanism(
+                    request.mechanism, version: call.version))
         }
 
         func authenticate(
@@ -92,16 +93,16 @@ final class KafkaAuthentication {
     private static func authenticate(_ message: String, _ call: KafkaCall<Kafka.SaslAuthenticate>) {
         let authentication = call.exchange.authentication
         do throws(Failure) {
-            let reply = try authentication.step(message)
-            if authentication.usesBareMessages {
+            let reply = try authentication.evaluateResponse(message)
+            if authentication.usesRawSASLMessages {
                 var frame = ByteBuffer(integer: Int32(clamping: reply.utf8.count))
                 frame.writeString(reply)
-                return call.exchange.end(.response([frame], owners: []))
+                return call.exchange.end(.response([frame], reservations: []))
             }
             call.respond(
                 .init(
                     authBytes: ByteBuffer(string: reply),
-                    sessionLifetimeMilliseconds: authentication.lifetime))
+                    sessionLifetimeMilliseconds: authentication.sessionLifetimeMilliseconds))
         } catch {
             if let delay = error.retryDelayMilliseconds {
                 let retry = call.eventLoop.scheduleTask(in: .milliseconds(Int64(delay))) {
@@ -111,8 +112,8 @@ final class KafkaAuthentication {
                 return
             }
             authentication.phase = .failed
-            // Clients treat every error here as fatal, but retry after a disconnect. A bare message has no error code.
-            if error.isRetriable || authentication.usesBareMessages {
+            // Clients treat every error here as fatal, but retry after a disconnect. A raw SASL message has no error code.
+            if error.isRetriable || authentication.usesRawSASLMessages {
                 return call.disconnect(reason: error.message)
             }
             call.respond(.init(error: error.kafkaCode, errorMessage: error.message))
@@ -120,12 +121,14 @@ final class KafkaAuthentication {
     }
 
     /// The milliseconds until the client must reauthenticate; 0 for never.
-    private var lifetime: Int64 {
+    private var sessionLifetimeMilliseconds: Int64 {
         guard case .token(let end) = caller.authentication else { return 0 }
         return max(1, end - SystemClock.unixMilliseconds)
     }
 
-    private func choose(_ mechanism: String, version: Int16) -> Kafka.SaslHandshake.Response {
+    private func selectMechanism(_ mechanism: String, version: Int16)
+        -> Kafka.SaslHandshake.Response
+    {
         let offered = authenticator.mechanisms(for: caller).map(\.rawValue)
         let error: ErrorCode? = offered.contains(mechanism) ? nil : .unsupportedSaslMechanism
         if let error {
@@ -133,30 +136,31 @@ final class KafkaAuthentication {
                 caller, by: "none",
                 "SaslHandshake for '\(mechanism.truncated)' has failed: \(error.name)")
         }
-        usesBareMessages = version == 0
-        phase = error == nil ? .chosen(mechanism: mechanism) : .failed
+        usesRawSASLMessages = version == 0
+        phase = error == nil ? .mechanismSelected(mechanism: mechanism) : .failed
         return .init(error: error, mechanisms: offered)
     }
 
     /// Processes the client's next SASL message, and returns the server's.
-    private func step(_ message: String) throws(Failure) -> String {
+    private func evaluateResponse(_ message: String) throws(Failure) -> String {
         guard message.isCheapToCompare else {
-            throw audited(.saslAuthenticationFailed, "\(RequestCost.Refusal.tooManyCombiningMarks)")
+            throw auditedFailure(
+                .saslAuthenticationFailed, "\(RequestCost.Refusal.tooManyCombiningMarks)")
         }
         switch phase {
         case .idle, .failed:
-            throw audited(.illegalSaslState, "SaslHandshake must precede SaslAuthenticate")
-        case .chosen("PLAIN"):
+            throw auditedFailure(.illegalSaslState, "SaslHandshake must precede SaslAuthenticate")
+        case .mechanismSelected("PLAIN"):
             // RFC 4616: the authorization identity, the user, and the password.
             let fields = message.fields(separatedBy: "\0")
             guard fields.count == 3, fields[0].isEmpty || fields[0].hasSameBytes(as: fields[1])
             else {
-                throw audited(.saslAuthenticationFailed, "invalid PLAIN message or authzid")
+                throw auditedFailure(.saslAuthenticationFailed, "invalid PLAIN message or authzid")
             }
             try complete(
                 as: try authenticator.identify(caller, user: fields[1], password: fields[2]))
             return ""
-        case .chosen("OAUTHBEARER"):
+        case .mechanismSelected("OAUTHBEARER"):
             // RFC 7628, section 3.1.
             let start = "auth=bearer "
             let field =
@@ -164,28 +168,28 @@ final class KafkaAuthentication {
             try complete(
                 as: try authenticator.identify(caller, token: String(field.dropFirst(start.count))))
             return ""
-        case .chosen(let name):
+        case .mechanismSelected(let name):
             let challenge = try authenticator.challenge(
                 caller, try ScramMechanism(name: name), first: message)
             phase = .challenged(challenge)
             return challenge.message
         case .challenged(let challenge):
-            let (known, reply) = try authenticator.identify(
+            let (authenticatedCaller, reply) = try authenticator.identify(
                 caller, challenge: challenge, last: message)
-            try complete(as: known)
+            try complete(as: authenticatedCaller)
             return reply
         }
     }
 
-    private func audited(_ code: ErrorCode, _ message: String) -> Failure {
+    private func auditedFailure(_ code: ErrorCode, _ message: String) -> Failure {
         authenticator.audited(Failure(code, message), of: caller, by: "none")
     }
 
-    private func complete(as known: Caller) throws(Failure) {
-        guard !hasAuthenticated || known.principal == caller.principal else {
-            throw audited(
+    private func complete(as authenticatedCaller: Caller) throws(Failure) {
+        guard !hasAuthenticated || authenticatedCaller.principal == caller.principal else {
+            throw auditedFailure(
                 .saslAuthenticationFailed, "a connection can't change its user; open another one")
         }
-        (caller, phase, hasAuthenticated) = (known, .idle, true)
+        (caller, phase, hasAuthenticated) = (authenticatedCaller, .idle, true)
     }
 }

@@ -23,8 +23,8 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     private enum Lifecycle {
         case open
         /// Accepts no new requests, and closes after the last response.
-        case ending
-        case ended
+        case draining
+        case closed
     }
 
     /// The maximum number of queued requests.
@@ -36,7 +36,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
 
     let authentication: KafkaAuthentication
     var caller: Caller { authentication.caller }
-    var quotas: ClientQuotaManager { handler.security.usage }
+    var quotas: ClientQuotaManager { handler.security.quotaManager }
     let eventLoop: any EventLoop
     let meter: CallMeter
     var log: CallLog { handler.log }
@@ -46,7 +46,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     private let handler: KafkaHandler
     private var context: ChannelHandlerContext?
     private var lifecycle = Lifecycle.open
-    private var frames: KafkaFrames
+    private var frameDecoder: KafkaFrames
     /// The requests without a response, in order.
     private var exchanges = Deque<KafkaExchange>()
     /// How many `exchanges`, from the first, have started.
@@ -54,15 +54,15 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     /// The total size of `exchanges`.
     private var requestBytes = 0
     /// The bytes received after the size prefix of a request that waits for memory.
-    private var unread = ByteBuffer()
+    private var unreadBytes = ByteBuffer()
     private var isAuthenticated = false
     /// Changes with every read, so that an idle connection can be detected.
-    private(set) var requestMark = 0
+    private(set) var requestSequence = 0
     /// Guards `advance` against reentry, since handlers may respond synchronously.
     private var isAdvancing = false
     /// The channel has requested a read, which is deferred.
     private var isReadDeferred = false
-    private var isRetryScheduled = false
+    private var isAdmissionRetryScheduled = false
     /// The next request waits for a quota, and reading is paused (KIP-219).
     private var isThrottled = false
     private var openedFetchSession: KafkaFetchSession?
@@ -82,11 +82,11 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         meter = handler.meters.meter(of: eventLoop)
         let limit = min(
             handler.maxRequestBytes, memory.budget.limits.largestRequest - Self.overheadBytes)
-        frames = KafkaFrames { [routes = handler.routes, authentication] key in
-            if authentication.isRequired || authentication.expectsBareMessage {
+        frameDecoder = KafkaFrames { [routes = handler.routes, authentication] key in
+            if authentication.isRequired || authentication.expectsRawSASLMessage {
                 return KafkaAuthentication.maxRequestBytes
             }
-            return min(limit, routes[key]?.options.maxRequestBytes ?? Router.smallRequest)
+            return min(limit, routes[key]?.options.maxRequestBytes ?? Router.smallRequestBytes)
         }
     }
 
@@ -117,10 +117,12 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard lifecycle == .open else { return }
-        requestMark += 1
+        requestSequence += 1
         let received = unwrapInboundIn(data)
-        if frames.missingBytes > received.readableBytes { memory.received(received.readableBytes) }
-        guard frames.isWaiting else {
+        if frameDecoder.missingBytes > received.readableBytes {
+            memory.received(received.readableBytes)
+        }
+        guard frameDecoder.isAwaitingAdmission else {
             receive(received)
             return advance()
         }
@@ -131,23 +133,23 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     /// Splits `bytes` into requests, up to the first one that has to wait for memory.
     private func receive(_ bytes: ByteBuffer) {
         var rest = bytes
-        frames.hasHeaders = !authentication.expectsBareMessage
+        frameDecoder.hasHeaders = !authentication.expectsRawSASLMessage
         do throws(Failure) {
-            while lifecycle == .open, let frame = try frames.next(from: &rest, admit: admit) {
+            while lifecycle == .open, let frame = try frameDecoder.next(from: &rest, admit: admit) {
                 enqueue(frame)
             }
         } catch {
             meter.recordError(0, error.kafkaCode.name)
             return reject(error, header: nil)
         }
-        readSize.expectedBytes = frames.missingBytes
-        guard frames.isWaiting else { return }
+        readSize.expectedBytes = frameDecoder.missingBytes
+        guard frameDecoder.isAwaitingAdmission else { return }
         bufferUnread(rest)
-        guard !isRetryScheduled else { return }
-        isRetryScheduled = true
+        guard !isAdmissionRetryScheduled else { return }
+        isAdmissionRetryScheduled = true
         // Each attempt evicts the stalled connections that keep this one waiting.
         eventLoop.scheduleTask(in: .seconds(1)) { [weak self] in
-            self?.isRetryScheduled = false
+            self?.isAdmissionRetryScheduled = false
             self?.retryAdmission()
         }
     }
@@ -161,14 +163,14 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
 
     /// Copies `bytes`, which would otherwise retain a whole receive buffer.
     private func bufferUnread(_ bytes: ByteBuffer) {
-        unread.writeImmutableBuffer(bytes)
+        unreadBytes.writeImmutableBuffer(bytes)
         memory.take(bytes.readableBytes)
     }
 
     private func retryAdmission() {
-        guard lifecycle == .open, frames.isWaiting else { return }
-        let bytes = unread
-        unread = ByteBuffer()
+        guard lifecycle == .open, frameDecoder.isAwaitingAdmission else { return }
+        let bytes = unreadBytes
+        unreadBytes = ByteBuffer()
         receive(bytes)
         memory.release(bytes.readableBytes)
         advance()
@@ -188,10 +190,10 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         var body = frame
         // A request with an unreadable header gets no route, and closes the connection when it starts.
         var header = KafkaRequestHeader(apiKey: -1, version: -1, correlationID: 0, clientID: nil)
-        if frames.hasHeaders {
+        if frameDecoder.hasHeaders {
             header = (try? KafkaRequestHeader(from: &body)) ?? header
         } else {
-            // With its size prefix, a bare SASL message is the body of a SaslAuthenticate request.
+            // With its size prefix, a raw SASL message is the body of a SaslAuthenticate request.
             (header.apiKey, header.version) = (Kafka.SaslAuthenticate.key, 0)
             body = ByteBuffer(integer: Int32(clamping: count))
             body.writeImmutableBuffer(frame)
@@ -216,7 +218,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         guard !isAdvancing else { return }
         isAdvancing = true
         var hasWritten = false
-        while lifecycle != .ended {
+        while lifecycle != .closed {
             if let first = exchanges.first, let outcome = first.outcome {
                 exchanges.removeFirst()
                 startedCount -= 1
@@ -236,9 +238,9 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         if hasWritten {
             context?.flush()
             // With less in its account, the connection may be within its fair share again.
-            if frames.isWaiting { eventLoop.execute { self.retryAdmission() } }
+            if frameDecoder.isAwaitingAdmission { eventLoop.execute { self.retryAdmission() } }
         }
-        if lifecycle == .ending, exchanges.isEmpty {
+        if lifecycle == .draining, exchanges.isEmpty {
             closeWhenSent()
             end()
         }
@@ -271,8 +273,8 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         release(exchange)
         checkAuthentication()
         switch outcome {
-        case .response(let buffers, let owners):
-            write(buffers, holding: owners)
+        case .response(let buffers, let reservations):
+            write(buffers, holding: reservations)
         case .noResponse:
             break
         case .disconnect(let reason):
@@ -281,8 +283,8 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         }
     }
 
-    private func write(_ buffers: [ByteBuffer], holding owners: [MemoryBudget.Reservation]) {
-        for owner in owners { unsent.hold(owner) }
+    private func write(_ buffers: [ByteBuffer], holding reservations: [MemoryBudget.Reservation]) {
+        for reservation in reservations { unsent.hold(reservation) }
         for buffer in buffers { context?.write(wrapOutboundOut(buffer), promise: nil) }
     }
 
@@ -304,7 +306,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
             for exchange in Array(self.exchanges.prefix(self.startedCount)) {
                 exchange.checkRevocation()
             }
-            if self.startedCount == 0, !self.authentication.isCurrent {
+            if self.startedCount == 0, !self.authentication.hasValidCredential {
                 self.disconnect(reason: "the password or token is no longer valid")
                 // Do not wait for a client that does not read its responses.
                 self.context?.close(promise: nil)
@@ -328,7 +330,8 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
 
     /// Performs a deferred read, if the limits allow it.
     private func resumeReading() {
-        guard isReadDeferred, !isThrottled, !frames.isWaiting, exchanges.count < Self.maxRequests,
+        guard isReadDeferred, !isThrottled, !frameDecoder.isAwaitingAdmission,
+            exchanges.count < Self.maxRequests,
             requestBytes <= Self.maxQueuedBytes
         else { return }
         isReadDeferred = false
@@ -344,7 +347,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
 
     /// Closes the connection once the written responses are sent.
     private func disconnect(reason: String) {
-        guard lifecycle != .ended else { return }
+        guard lifecycle != .closed else { return }
         handler.logger.debug(
             "Closing a Kafka protocol connection",
             metadata: ["peer": "\(caller.address)", "reason": "\(reason)"])
@@ -363,8 +366,8 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
 
     /// Cancels all pending requests and closes the fetch session.
     private func end() {
-        guard lifecycle != .ended else { return }
-        lifecycle = .ended
+        guard lifecycle != .closed else { return }
+        lifecycle = .closed
         // The memory of a partially received request is released when the channel closes.
         let exchanges = exchanges
         self.exchanges = []
@@ -380,13 +383,15 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
 
 extension KafkaConnection: ServedConnection {
     /// Queued requests count only if they wait for a quota or memory, not for a client that does not read.
-    var isBusy: Bool { startedCount > 0 || isThrottled || lifecycle == .open && frames.isWaiting }
+    var isBusy: Bool {
+        startedCount > 0 || isThrottled || lifecycle == .open && frameDecoder.isAwaitingAdmission
+    }
 
     func shutDownGracefully() {
         // The client is not reading its last responses, which would keep the connection open forever.
-        if lifecycle == .ended { context?.close(promise: nil) }
+        if lifecycle == .closed { context?.close(promise: nil) }
         guard lifecycle == .open else { return }
-        lifecycle = .ending
+        lifecycle = .draining
         // Requests that have not started had no effect, and the client retries them elsewhere.
         while exchanges.count > startedCount, let exchange = exchanges.popLast() {
             release(exchange)

@@ -24,7 +24,7 @@ extension KafkaCall {
     ) -> ServiceCall<Response> {
         let call = forService(completion: completion)
         // The call of a large request lives on another event loop than its exchange.
-        exchange.eventLoop.runNow { [exchange] in
+        exchange.eventLoop.executeInlineOrEnqueue { [exchange] in
             guard exchange.outcome == nil else { return }
             exchange.onRevocationCheck = { [unowned exchange] in
                 guard !exchange.isDenialPending, let grants = exchange.grants,
@@ -32,7 +32,7 @@ extension KafkaCall {
                     denial.status == .permissionDenied
                 else { return }
                 exchange.isDenialPending = true
-                call.eventLoop.runNow {
+                call.eventLoop.executeInlineOrEnqueue {
                     // A response that is already on its way must still fail the check.
                     guard !call.isFinished else { return }
                     grants.removeAll()

@@ -16,8 +16,8 @@ import Telemetry
 /// `@unchecked Sendable`: confined to its connection's event loop.
 final class KafkaExchange: @unchecked Sendable {
     enum Outcome {
-        /// - Parameter owners: memory reservations, held until the bytes are written to the socket.
-        case response([ByteBuffer], owners: [MemoryBudget.Reservation])
+        /// - Parameter reservations: memory reservations, held until the bytes are written to the socket.
+        case response([ByteBuffer], reservations: [MemoryBudget.Reservation])
         /// The client expects no response.
         case noResponse
         /// The connection is closed after the earlier responses.
@@ -62,7 +62,7 @@ final class KafkaExchange: @unchecked Sendable {
     /// When the quota lets the request start; `nil` until it is charged.
     private var throttledUntil: NIODeadline?
     /// Whether the client has a quota on request time.
-    private var isTimed = false
+    private var hasRequestTimeQuota = false
     private var startTime = NIODeadline.distantFuture
 
     init(
@@ -110,7 +110,8 @@ final class KafkaExchange: @unchecked Sendable {
         let (wait, now) = (throttle?.wait, eventLoop.now)
         if throttledUntil == nil {
             throttledUntil = now + TimeAmount(wait ?? .zero)
-            isTimed = connection.quotas.count(quota, requestBytes: byteCount, of: caller)
+            hasRequestTimeQuota = connection.quotas.charge(
+                quota, requestBytes: byteCount, of: caller)
         }
         guard wait != nil, let throttledUntil, throttledUntil > now else { return nil }
         return Duration(throttledUntil - now)
@@ -119,7 +120,7 @@ final class KafkaExchange: @unchecked Sendable {
     /// Charges the fetched bytes to the quota, and returns the throttle time for the response.
     func throttleMilliseconds(afterFetching bytes: Int = 0) -> Int32 {
         let throttle =
-            bytes > 0 ? connection.quotas.count(fetchedBytes: bytes, of: caller) : throttle
+            bytes > 0 ? connection.quotas.charge(fetchedBytes: bytes, of: caller) : throttle
         return Int32(clamping: throttle?.wait.milliseconds ?? 0)
     }
 
@@ -178,8 +179,8 @@ final class KafkaExchange: @unchecked Sendable {
             end(.disconnect(reason: reason))
         }
         body = ByteBuffer()
-        if isTimed {
-            connection.quotas.count(time: Duration(eventLoop.now - startTime), of: caller)
+        if hasRequestTimeQuota {
+            connection.quotas.charge(time: Duration(eventLoop.now - startTime), of: caller)
         }
     }
 
@@ -194,11 +195,11 @@ final class KafkaExchange: @unchecked Sendable {
         onCancel = nil
         onRevocationCheck = nil
         onOutcome.withLock { $0.take() }?(nil)
-        measure()
+        recordMetrics()
         connection.exchangeEnded()
     }
 
-    private func measure() {
+    private func recordMetrics() {
         let time = (eventLoop.now - startTime).nanoseconds - idleTime.nanoseconds
         connection.meter.recordCompletion(route?.metricIndex ?? 0, nanoseconds: time)
         if let rejection {
@@ -246,8 +247,8 @@ struct KafkaCall<API: KafkaAPI>: Sendable {
 
     /// Encodes the response on the calling thread, which may be any, and sends it.
     ///
-    /// - Parameter owners: memory reservations, held until the bytes are written to the socket or discarded.
-    func respond(_ response: API.Response, holding owners: [MemoryBudget.Reservation] = []) {
+    /// - Parameter reservations: memory reservations, held until the bytes are written to the socket or discarded.
+    func respond(_ response: API.Response, holding reservations: [MemoryBudget.Reservation] = []) {
         exchange.onOutcome.withLock { $0.take() }?(response)
         let frame = API.frame(
             response, version: version, correlationID: exchange.header.correlationID,
@@ -256,13 +257,13 @@ struct KafkaCall<API: KafkaAPI>: Sendable {
         guard size <= Int(Int32.max) else {
             return disconnect(reason: "the response is too large")
         }
-        guard owners.isEmpty, size > MemoryBudget.maxUnreservedBytes else {
-            return end(.response(frame, owners: owners))
+        guard reservations.isEmpty, size > MemoryBudget.maxUnreservedBytes else {
+            return end(.response(frame, reservations: reservations))
         }
-        guard let share = exchange.memory.reserve(response: size) else {
+        guard let reservation = exchange.memory.reserve(response: size) else {
             return disconnect(reason: "there is no memory for a response of \(size) bytes")
         }
-        end(.response(frame, owners: [share]))
+        end(.response(frame, reservations: [reservation]))
     }
 
     func endWithoutResponse() { end(.noResponse) }

@@ -10,7 +10,7 @@ import Replicas
 
 /// Serves one `Fetch` request from this broker's replicas, waiting until enough data is available.
 ///
-/// Each round reads only the partitions that the `KafkaFetchSession` has marked as due. The fetch completes when it has
+/// Each round reads only the partitions that the `KafkaFetchSession` has marked as dirty. The fetch completes when it has
 /// `minBytes`, a partition fails, or the wait time expires.
 ///
 /// `@unchecked Sendable`: confined to its connection's event loop.
@@ -19,19 +19,19 @@ final class KafkaFetch: @unchecked Sendable {
         case reading
         case waiting
         /// The response is sent after the current round.
-        case readingLast
+        case finalRound
         case ended
     }
 
     /// The assumed minimum size of a read, since the first batch is returned whole whatever the limit.
     private static let likelyBatchBytes = 1 << 20
     /// How often a waiting fetch checks whether its replicas may be stale.
-    private static let checkInterval = TimeAmount.milliseconds(500)
+    private static let stalenessCheckInterval = TimeAmount.milliseconds(500)
     /// X4: the maximum number of partitions read in one event loop iteration.
     private static let partitionsPerIteration = 1_024
 
     private let call: KafkaCall<Kafka.Fetch>
-    /// Has no grants, because `failRevokedParts` reports revocations per partition.
+    /// Has no grants, because `failRevokedPartitions` reports revocations per partition.
     private let caller: Caller
     private let partitions: PartitionService
     private let session: KafkaFetchSession
@@ -41,28 +41,28 @@ final class KafkaFetch: @unchecked Sendable {
     private let minBytes: Int
     private let maxBytes: Int
     private let deadline: NIODeadline
-    private var nextCheck: NIODeadline
+    private var nextStalenessCheck: NIODeadline
     private var phase = Phase.reading
     private var idleSince = NIODeadline.distantPast
 
     /// The partitions of this round, the index of the next one, and the number of reads in flight.
     private var round: [KafkaFetchPartition] = []
-    private var next = 0
+    private var nextIndex = 0
     private var inFlightCount = 0
     /// The bytes read so far, and the most that the reads in flight may add.
     private var readBytes = 0
-    private var expectedBytes = 0
+    private var inFlightBytes = 0
     /// The bytes that were read and then released while the fetch waits for more.
-    private var seenBytes = 0
-    private var seen: [KafkaFetchPartition] = []
+    private var releasedBytes = 0
+    private var releasedPartitions: [KafkaFetchPartition] = []
     /// The partitions with a result, in read order.
-    private var completed: [KafkaFetchPartition] = []
+    private var completedPartitions: [KafkaFetchPartition] = []
     /// The partitions skipped for lack of memory or of space in the response.
-    private var skipped: [KafkaFetchPartition] = []
+    private var skippedPartitions: [KafkaFetchPartition] = []
     /// An error or a preferred replica must be reported without waiting.
-    private var isUrgent = false
+    private var mustRespondNow = false
     /// `continueRound` is running or scheduled; guards against reentry, since cached reads complete synchronously.
-    private var isStarting = false
+    private var isContinuingRound = false
 
     /// Starts a `KafkaFetch` for each request.
     struct Handler: Sendable {
@@ -89,33 +89,33 @@ final class KafkaFetch: @unchecked Sendable {
         session = call.exchange.fetchSession
         isolation = ReadIsolation(kafka: request.isolationLevel)
         rack = request.rackID
-        maxBytes = partitions.fetchBytes(wanted: max(1, Int(request.maxBytes)))
+        maxBytes = partitions.maxResponseBytes(requested: max(1, Int(request.maxBytes)))
         minBytes = min(Int(request.minBytes), maxBytes)
         let now = call.eventLoop.now
         deadline =
             now
             + TimeAmount(
                 min(Duration.milliseconds(max(0, request.maxWaitMilliseconds)), .maxRequestWait))
-        nextCheck = now + Self.checkInterval
+        nextStalenessCheck = now + Self.stalenessCheckInterval
     }
 
     private func start() {
         call.exchange.onCancel = { self.cancel() }
-        call.exchange.onRevocationCheck = { self.failRevokedParts() }
-        failRevokedParts()
+        call.exchange.onRevocationCheck = { self.failRevokedPartitions() }
+        failRevokedPartitions()
         if partitions.brokerStatus().isFenced {
             session.invalidateAll()
         } else {
             session.invalidateFollowers()
         }
-        if let only = session.only {
+        if let singlePartition = session.singlePartition {
             // A single partition needs no watch, because its read does the waiting too.
-            only.watch?.cancel()
-            only.watch = nil
-            _ = session.takeDue()
-            round = [only]
-            phase = .readingLast
-            readAndWait(only)
+            singlePartition.watch?.cancel()
+            singlePartition.watch = nil
+            _ = session.takeDirtyPartitions()
+            round = [singlePartition]
+            phase = .finalRound
+            readAndWait(singlePartition)
         } else {
             readRound()
         }
@@ -130,13 +130,13 @@ final class KafkaFetch: @unchecked Sendable {
     /// Fails the partitions that the caller may no longer read, if the ACLs have changed (X7).
     ///
     /// The request's grants cannot do this: a session watches partitions that were authorized by earlier requests.
-    private func failRevokedParts() {
+    private func failRevokedPartitions() {
         let version = partitions.accessVersion
         guard session.accessVersion != version else { return }
         session.accessVersion = version
         var denials: [String: Failure?] = [:]
         var revoked: [(part: KafkaFetchPartition, denial: Failure)] = []
-        for part in session.all {
+        for part in session.allPartitions {
             guard let topic = try? name(of: part).topic else { continue }
             let found = denials[topic] ?? denial(ofTopic: topic)
             denials[topic] = .some(found)
@@ -161,38 +161,38 @@ final class KafkaFetch: @unchecked Sendable {
 
     private func readRound() {
         if case .ended = phase { return }
-        round = session.takeDue()
-        next = 0
+        round = session.takeDirtyPartitions()
+        nextIndex = 0
         continueRound()
     }
 
     /// Reads the round's partitions in order, as many at a time as fit into the response.
     private func continueRound() {
-        guard !isStarting else { return }
-        isStarting = true
-        let iterationEnd = next + Self.partitionsPerIteration
-        while next < round.count {
-            guard next < iterationEnd else {
+        guard !isContinuingRound else { return }
+        isContinuingRound = true
+        let iterationEnd = nextIndex + Self.partitionsPerIteration
+        while nextIndex < round.count {
+            guard nextIndex < iterationEnd else {
                 return call.eventLoop.executeYielding {
-                    self.isStarting = false
+                    self.isContinuingRound = false
                     if self.phase != .ended { self.continueRound() }
                 }
             }
-            let part = round[next]
+            let part = round[nextIndex]
             let left = maxBytes - readBytes
             if left > 0 {
                 let limit = min(part.maxBytes, left)
                 let expected = max(limit, Self.likelyBatchBytes)
-                guard inFlightCount == 0 || expectedBytes + expected <= left else { break }
+                guard inFlightCount == 0 || inFlightBytes + expected <= left else { break }
                 read(part, limit: limit, expected: expected)
             } else {
-                skipped.append(part)
-                if case .all = scope, part.reported == nil { findEnd(part) }
+                skippedPartitions.append(part)
+                if case .all = scope, part.lastSentOffsets == nil { lookUpEndOffset(part) }
             }
-            next += 1
+            nextIndex += 1
         }
-        isStarting = false
-        if next == round.count, inFlightCount == 0 { endRound() }
+        isContinuingRound = false
+        if nextIndex == round.count, inFlightCount == 0 { endRound() }
     }
 
     private func request(for part: KafkaFetchPartition) throws(Failure) -> FetchRecordsRequest {
@@ -200,7 +200,7 @@ final class KafkaFetch: @unchecked Sendable {
             partition: try name(of: part), offset: part.position.offset,
             currentLeaderEpoch: part.position.currentLeaderEpoch,
             lastFetchedEpoch: part.position.lastFetchedEpoch, isolation: isolation, rack: rack,
-            // A client with a rack chose this replica (KIP-392); it did not just come to a former leader.
+            // A client with a rack chose this replica (KIP-392); without one, it has reached a former leader.
             fromReplica: !rack.isEmpty)
     }
 
@@ -217,14 +217,14 @@ final class KafkaFetch: @unchecked Sendable {
     private func read(_ part: KafkaFetchPartition, limit: Int, expected: Int) {
         // X1: only a fetch that holds no memory may wait for some, or fetches would deadlock.
         let waitsForMemory = readBytes == 0 && inFlightCount == 0
-        expectedBytes += expected
+        inFlightBytes += expected
         perform(part) { () throws(Failure) -> FetchRecordsRequest in
             var request = try request(for: part)
             request.maxBytes = limit
             request.waitsForMemory = waitsForMemory
             return request
         } then: { [self] result in
-            expectedBytes -= expected
+            inFlightBytes -= expected
             setResult(result, for: part)
             if case .success(let outcome) = result, outcome.batches.readableBytes == 0,
                 outcome.preferredReplica == nil
@@ -234,7 +234,7 @@ final class KafkaFetch: @unchecked Sendable {
                     watch(part, after: outcome)
                 } else {
                     // More records exist, but there was no memory for them.
-                    skipped.append(part)
+                    skippedPartitions.append(part)
                 }
             }
             continueRound()
@@ -261,7 +261,7 @@ final class KafkaFetch: @unchecked Sendable {
     }
 
     /// Looks up the end offset of a partition whose records do not fit into the response.
-    private func findEnd(_ part: KafkaFetchPartition) {
+    private func lookUpEndOffset(_ part: KafkaFetchPartition) {
         perform(part) { () throws(Failure) -> OffsetRequest in
             OffsetRequest(
                 partition: try name(of: part), query: .latest,
@@ -303,24 +303,24 @@ final class KafkaFetch: @unchecked Sendable {
     }
 
     private func setResult(_ result: Result<FetchOutcome, Failure>, for part: KafkaFetchPartition) {
-        seenBytes -= part.seenBytes
-        part.seenBytes = 0
-        if part.result == nil { completed.append(part) }
+        releasedBytes -= part.releasedBytes
+        part.releasedBytes = 0
+        if part.result == nil { completedPartitions.append(part) }
         // A fetch response has only error codes, and a message per partition would dominate its memory use.
         part.result = result.mapError { Failure(status: $0.status, code: $0.code, "") }
         readBytes += part.readBytes
         switch result {
-        case .success(let outcome): if outcome.preferredReplica != nil { isUrgent = true }
-        case .failure: isUrgent = true
+        case .success(let outcome): if outcome.preferredReplica != nil { mustRespondNow = true }
+        case .failure: mustRespondNow = true
         }
     }
 
-    /// Marks the partition as due once it has changed from `outcome`.
+    /// Marks the partition as dirty once it has changed from `outcome`.
     private func watch(_ part: KafkaFetchPartition, after outcome: FetchOutcome) {
         guard let name = try? name(of: part),
             let replica = partitions.replicas.replica(
                 topic: name.topic, partition: name.partition)
-        else { return skipped.append(part) }
+        else { return skippedPartitions.append(part) }
         let state = partitions.metadata.current.topic(named: name.topic)?.partitions[
             checked: name.partition]
         session.watch(
@@ -330,17 +330,18 @@ final class KafkaFetch: @unchecked Sendable {
     private func endRound() {
         switch phase {
         case .reading:
-            if readBytes == 0, !isUrgent, !skipped.isEmpty {
+            if readBytes == 0, !mustRespondNow, !skippedPartitions.isEmpty {
                 // These were skipped for lack of memory. Now that no read is in flight, one of them may wait for it.
-                for part in skipped { session.makeDue(part) }
-                skipped = []
+                for part in skippedPartitions { session.markDirty(part) }
+                skippedPartitions = []
                 return call.eventLoop.executeYielding { self.readRound() }
             }
             let isEnough =
-                isUrgent || !skipped.isEmpty || readBytes + seenBytes >= minBytes
+                mustRespondNow || !skippedPartitions.isEmpty
+                || readBytes + releasedBytes >= minBytes
                 || call.eventLoop.now >= deadline || session.isEmpty
-            if isEnough { readLast() } else { wait() }
-        case .readingLast: respond()
+            if isEnough { startFinalRound() } else { wait() }
+        case .finalRound: respond()
         case .waiting, .ended: break
         }
     }
@@ -349,21 +350,21 @@ final class KafkaFetch: @unchecked Sendable {
 
     private func wait() {
         // X1: a waiting fetch holds no memory. It drops the records, and reads them again for the response.
-        for part in completed where part.readBytes > 0 {
+        for part in completedPartitions where part.readBytes > 0 {
             guard case .success(let outcome)? = part.result else { continue }
-            part.seenBytes = part.readBytes
-            seenBytes += part.seenBytes
+            part.releasedBytes = part.readBytes
+            releasedBytes += part.releasedBytes
             part.result = nil
-            seen.append(part)
+            releasedPartitions.append(part)
             watch(part, after: outcome)
         }
-        completed.removeAll { $0.result == nil }
+        completedPartitions.removeAll { $0.result == nil }
         readBytes = 0
-        if session.hasDue { return readRound() }
+        if session.hasDirtyPartitions { return readRound() }
         phase = .waiting
         idleSince = call.eventLoop.now
         session.onWake = { self.wake() }
-        session.wake(at: min(deadline, nextCheck))
+        session.wake(at: min(deadline, nextStalenessCheck))
     }
 
     private func wake() {
@@ -371,38 +372,38 @@ final class KafkaFetch: @unchecked Sendable {
         phase = .reading
         call.exchange.idleTime += .nanoseconds((call.eventLoop.now - idleSince).nanoseconds)
         session.onWake = nil
-        // Resume in a later task, since more partitions may become due in this one.
+        // Resume in a later task, since more partitions may become dirty in this one.
         call.eventLoop.execute { self.resume() }
     }
 
     private func resume() {
         guard phase == .reading else { return }
         let now = call.eventLoop.now
-        if now >= nextCheck || now >= deadline {
-            nextCheck = now + Self.checkInterval
+        if now >= nextStalenessCheck || now >= deadline {
+            nextStalenessCheck = now + Self.stalenessCheckInterval
             if partitions.brokerStatus().isFenced {
                 session.invalidateAll()
             } else {
                 session.invalidateFollowers()
             }
         }
-        if session.hasDue {
+        if session.hasDirtyPartitions {
             readRound()
         } else if now >= deadline {
-            readLast()
+            startFinalRound()
         } else {
             wait()
         }
     }
 
     /// Rereads the records that were dropped while waiting, and responds.
-    private func readLast() {
-        guard seenBytes > 0 else { return respond() }
-        phase = .readingLast
-        for part in seen where part.seenBytes > 0 {
+    private func startFinalRound() {
+        guard releasedBytes > 0 else { return respond() }
+        phase = .finalRound
+        for part in releasedPartitions where part.releasedBytes > 0 {
             part.watch?.cancel()
             part.watch = nil
-            session.makeDue(part)
+            session.markDirty(part)
         }
         readRound()
     }
@@ -411,17 +412,17 @@ final class KafkaFetch: @unchecked Sendable {
 
     private func respond() {
         phase = .ended
-        failRevokedParts()
+        failRevokedPartitions()
         typealias Response = Kafka.Fetch.Response
         var hints = KafkaLeaderHints(partitions.metadata.current, for: caller)
-        var owners: [MemoryBudget.Reservation] = []
+        var reservations: [MemoryBudget.Reservation] = []
         var sentBytes = 0
         var topics: [Response.Topic] = []
         let isComplete: Bool
         let parts: [KafkaFetchPartition]
         switch scope {
         case .all(let all): (isComplete, parts) = (true, all)
-        case .changes: (isComplete, parts) = (false, completed)
+        case .changes: (isComplete, parts) = (false, completedPartitions)
         }
         for part in parts {
             var entry = Response.Topic.Partition(part, isolation: isolation)
@@ -443,14 +444,14 @@ final class KafkaFetch: @unchecked Sendable {
                     entry.records = ByteBuffer()
                 } else if part.readBytes > 0 {
                     sentBytes += part.readBytes
-                    if let share = outcome.reservation { owners.append(share) }
+                    if let reservation = outcome.reservation { reservations.append(reservation) }
                     isIncluded = true
                 }
                 let ends = KafkaFetchPartition.Offsets(outcome)
-                if ends != part.reported { isIncluded = true }
-                part.reported = ends
+                if ends != part.lastSentOffsets { isIncluded = true }
+                part.lastSentOffsets = ends
             } else if part.result != nil {
-                part.reported = nil
+                part.lastSentOffsets = nil
             }
             guard isIncluded else { continue }
             if topics.last?.topicID != part.key.topicID || topics.last?.name != part.key.topic {
@@ -458,12 +459,12 @@ final class KafkaFetch: @unchecked Sendable {
             }
             topics[topics.count - 1].partitions.append(entry)
         }
-        for part in completed {
-            if part.readBytes > 0 { session.putLast(part) }
+        for part in completedPartitions {
+            if part.readBytes > 0 { session.moveToEndOfReadOrder(part) }
             part.result = nil
-            if part.watch == nil { session.makeDue(part) }
+            if part.watch == nil { session.markDirty(part) }
         }
-        for part in skipped { session.makeDue(part) }
+        for part in skippedPartitions { session.markDirty(part) }
         let response = Response(
             throttleMilliseconds: call.exchange.throttleMilliseconds(afterFetching: sentBytes),
             sessionID: session.id, topics: topics,
@@ -474,6 +475,6 @@ final class KafkaFetch: @unchecked Sendable {
             })
         session.endRequest()
         // Last, since the connection's next request may start synchronously.
-        call.respond(response, holding: owners)
+        call.respond(response, holding: reservations)
     }
 }

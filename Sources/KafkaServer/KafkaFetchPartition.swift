@@ -22,8 +22,8 @@ final class KafkaFetchPartition {
 
         init(_ partition: Kafka.Fetch.Request.Topic.Partition) {
             offset = Offset(partition.fetchOffset)
-            currentLeaderEpoch = LeaderEpoch(known: partition.currentLeaderEpoch)
-            lastFetchedEpoch = LeaderEpoch(known: partition.lastFetchedEpoch)
+            currentLeaderEpoch = LeaderEpoch(ifKnown: partition.currentLeaderEpoch)
+            lastFetchedEpoch = LeaderEpoch(ifKnown: partition.lastFetchedEpoch)
         }
     }
 
@@ -45,12 +45,12 @@ final class KafkaFetchPartition {
     /// Partitions with a lower number are read first.
     var readOrder = 0
     /// The offsets in the last response; `nil` if there was none, or it was an error.
-    var reported: Offsets?
+    var lastSentOffsets: Offsets?
 
     /// Fires when the partition changes; `nil` while the next fetch has to read it.
     var watch: PartitionWatch?
-    /// Whether it is in the session's `due` list.
-    var isDue = false
+    /// Whether it is in the session's `dirtyPartitions` list.
+    var isDirty = false
     /// Whether the client has removed it from the session.
     var isForgotten = false
 
@@ -58,7 +58,7 @@ final class KafkaFetchPartition {
 
     var result: Result<FetchOutcome, Failure>?
     /// The bytes that were read and then released while the fetch waits for more.
-    var seenBytes = 0
+    var releasedBytes = 0
     /// Cancels the read in progress; with an error, that becomes the read's result.
     var cancelRead: ((Failure?) -> Void)?
 
@@ -104,7 +104,7 @@ extension Kafka.Fetch.Response.Topic.Partition {
             error = failure.fetchCode
         case nil:
             // The partition is unchanged since the last response.
-            if let reported = part.reported { setOffsets(reported) }
+            if let lastSentOffsets = part.lastSentOffsets { setOffsets(lastSentOffsets) }
         }
     }
 

@@ -19,9 +19,9 @@ final class KafkaFetchSession: @unchecked Sendable {
         case changes
     }
 
-    /// The memory of a partition with its watch, and of a slot of `parts`.
-    private static let partBytes = 400
-    private static let slotBytes = 64
+    /// The memory of a partition with its watch, and of a slot of `cachedPartitions`.
+    private static let bytesPerPartition = 400
+    private static let bytesPerSlot = 64
 
     private let eventLoop: any EventLoop
     private let memory: MemoryAccount
@@ -31,17 +31,17 @@ final class KafkaFetchSession: @unchecked Sendable {
     private var nextEpoch: Int32 = 1
     private var usesTopicIDs = false
     private var isolation = ReadIsolation.uncommitted
-    private var parts: [KafkaFetchPartition.Key: KafkaFetchPartition] = [:]
+    private var cachedPartitions: [KafkaFetchPartition.Key: KafkaFetchPartition] = [:]
     /// The partitions that the next fetch reads.
-    private var due: [KafkaFetchPartition] = []
+    private var dirtyPartitions: [KafkaFetchPartition] = []
     /// The partitions watched at a follower, which may lose contact with its leader and miss updates.
     private var watchedAtFollowers: [KafkaFetchPartition] = []
     private var lastReadOrder = 0
     /// The bytes reserved in the `fetchSessions` pool; `nil` if it is full, so no state outlives the request.
-    private var heldBytes: Int? = 0
+    private var reservedBytes: Int? = 0
     private var scheduledWakeup: NIODeadline?
 
-    /// Called when a partition becomes due, or at the time set by `wake(at:)`.
+    /// Called when a partition becomes dirty, or at the time set by `wake(at:)`.
     var onWake: (() -> Void)?
     /// The `PartitionService.accessVersion` by which all partitions were last authorized.
     var accessVersion = 0
@@ -64,7 +64,7 @@ final class KafkaFetchSession: @unchecked Sendable {
             nextEpoch = 1
             reserveMemory()
             let isWanted = request.sessionEpoch == 0 && version >= 7
-            id = isWanted && heldBytes != nil && !all.isEmpty ? .random(in: 1 ... .max) : 0
+            id = isWanted && reservedBytes != nil && !all.isEmpty ? .random(in: 1 ... .max) : 0
             return .all(all)
         }
         guard id != 0, request.sessionID == id else {
@@ -85,12 +85,12 @@ final class KafkaFetchSession: @unchecked Sendable {
         for topic in request.topics {
             for partition in topic.partitions {
                 let key = key(topic.topicID, topic.name, partition.partition)
-                add(key, partition, known: parts[key])
+                add(key, partition, existing: cachedPartitions[key])
             }
         }
         for topic in request.forgottenTopics {
             for partition in topic.partitions {
-                if let part = parts.removeValue(
+                if let part = cachedPartitions.removeValue(
                     forKey: key(topic.topicID, topic.name, partition))
                 {
                     forget([part])
@@ -98,30 +98,32 @@ final class KafkaFetchSession: @unchecked Sendable {
             }
         }
         reserveMemory()
-        if parts.isEmpty || heldBytes == nil {
+        if cachedPartitions.isEmpty || reservedBytes == nil {
             // The client starts over with a full fetch.
             id = 0
         }
-        return parts.isEmpty ? .all([]) : .changes
+        return cachedPartitions.isEmpty ? .all([]) : .changes
     }
 
-    var all: [KafkaFetchPartition] { Array(parts.values) }
+    var allPartitions: [KafkaFetchPartition] { Array(cachedPartitions.values) }
 
-    var only: KafkaFetchPartition? { parts.count == 1 ? parts.values.first : nil }
+    var singlePartition: KafkaFetchPartition? {
+        cachedPartitions.count == 1 ? cachedPartitions.values.first : nil
+    }
 
     private func replaceAll(by topics: [Kafka.Fetch.Request.Topic]) -> [KafkaFetchPartition] {
-        var old = parts
-        parts.removeAll(keepingCapacity: true)
+        var old = cachedPartitions
+        cachedPartitions.removeAll(keepingCapacity: true)
         lastReadOrder = 0
         var all: [KafkaFetchPartition] = []
         for topic in topics {
             for partition in topic.partitions {
                 let key = key(topic.topicID, topic.name, partition.partition)
                 // For a repeated partition, the last entry wins.
-                if let part = parts[key] {
-                    add(key, partition, known: part)
+                if let part = cachedPartitions[key] {
+                    add(key, partition, existing: part)
                 } else {
-                    all.append(add(key, partition, known: old.removeValue(forKey: key)))
+                    all.append(add(key, partition, existing: old.removeValue(forKey: key)))
                 }
             }
         }
@@ -136,20 +138,20 @@ final class KafkaFetchSession: @unchecked Sendable {
     @discardableResult
     private func add(
         _ key: KafkaFetchPartition.Key, _ requested: Kafka.Fetch.Request.Topic.Partition,
-        known: KafkaFetchPartition?
+        existing: KafkaFetchPartition?
     ) -> KafkaFetchPartition {
         let position = KafkaFetchPartition.Position(requested)
         let maxBytes = max(1, Int(requested.partitionMaxBytes))
-        let part = known ?? KafkaFetchPartition(key, position, maxBytes: maxBytes)
+        let part = existing ?? KafkaFetchPartition(key, position, maxBytes: maxBytes)
         part.maxBytes = maxBytes
         if part.position != position {
             part.position = position
             part.watch?.cancel()
             part.watch = nil
         }
-        parts[key] = part
-        putLast(part)
-        if part.watch == nil { makeDue(part) }
+        cachedPartitions[key] = part
+        moveToEndOfReadOrder(part)
+        if part.watch == nil { markDirty(part) }
         return part
     }
 
@@ -158,34 +160,36 @@ final class KafkaFetchSession: @unchecked Sendable {
         PartitionWatch.cancel(forgotten.compactMap(\.watch))
     }
 
-    // MARK: Due partitions
+    // MARK: Dirty partitions
 
     /// Moves the partition to the end of the read order, for fairness.
-    func putLast(_ part: KafkaFetchPartition) {
+    func moveToEndOfReadOrder(_ part: KafkaFetchPartition) {
         lastReadOrder += 1
         part.readOrder = lastReadOrder
     }
 
     /// Marks the partition to be read by the waiting fetch, or else by the next one.
-    func makeDue(_ part: KafkaFetchPartition) {
-        guard !part.isDue, !part.isForgotten else { return }
-        part.isDue = true
-        due.append(part)
+    func markDirty(_ part: KafkaFetchPartition) {
+        guard !part.isDirty, !part.isForgotten else { return }
+        part.isDirty = true
+        dirtyPartitions.append(part)
         onWake?()
     }
 
-    var hasDue: Bool { !due.isEmpty }
-    var isEmpty: Bool { parts.isEmpty }
+    var hasDirtyPartitions: Bool { !dirtyPartitions.isEmpty }
+    var isEmpty: Bool { cachedPartitions.isEmpty }
 
-    /// Removes and returns the due partitions, in read order.
-    func takeDue() -> [KafkaFetchPartition] {
-        let taken = due.filter { !$0.isForgotten }.sorted { $0.readOrder < $1.readOrder }
-        for part in due { part.isDue = false }
-        due = []
+    /// Removes and returns the dirty partitions, in read order.
+    func takeDirtyPartitions() -> [KafkaFetchPartition] {
+        let taken = dirtyPartitions.filter { !$0.isForgotten }.sorted {
+            $0.readOrder < $1.readOrder
+        }
+        for part in dirtyPartitions { part.isDirty = false }
+        dirtyPartitions = []
         return taken
     }
 
-    /// Marks the partition as due once it has changed from `outcome`.
+    /// Marks the partition as dirty once it has changed from `outcome`.
     func watch(
         _ part: KafkaFetchPartition, at replica: Replica, isLeader: Bool,
         after outcome: FetchOutcome
@@ -197,11 +201,11 @@ final class KafkaFetchSession: @unchecked Sendable {
         ) { [weak self, weak part] in
             guard let self, let part else { return }
             part.watch = nil
-            self.makeDue(part)
+            self.markDirty(part)
         }
     }
 
-    func invalidateAll() { invalidate(all) }
+    func invalidateAll() { invalidate(allPartitions) }
 
     func invalidateFollowers() {
         guard !watchedAtFollowers.isEmpty else { return }
@@ -209,12 +213,12 @@ final class KafkaFetchSession: @unchecked Sendable {
         invalidate(watchedAtFollowers)
     }
 
-    /// Cancels the watches of these partitions and marks them as due, although no change was reported.
-    func invalidate(_ parts: [KafkaFetchPartition]) {
-        PartitionWatch.cancel(parts.compactMap(\.watch))
-        for part in parts where part.watch != nil {
+    /// Cancels the watches of these partitions and marks them as dirty, although no change was reported.
+    func invalidate(_ partitions: [KafkaFetchPartition]) {
+        PartitionWatch.cancel(partitions.compactMap(\.watch))
+        for part in partitions where part.watch != nil {
             part.watch = nil
-            makeDue(part)
+            markDirty(part)
         }
     }
 
@@ -233,25 +237,27 @@ final class KafkaFetchSession: @unchecked Sendable {
 
     /// X1: charges the session to its pool; if that is full, the client is still served, but only with full fetches.
     private func reserveMemory() {
-        let held = heldBytes ?? 0
-        let bytes = parts.count * Self.partBytes + parts.capacity * Self.slotBytes
+        let held = reservedBytes ?? 0
+        let bytes =
+            cachedPartitions.count * Self.bytesPerPartition + cachedPartitions.capacity
+            * Self.bytesPerSlot
         let fits = bytes <= held || memory.reserve(bytes - held, in: .fetchSessions)
         memory.release(fits ? max(0, held - bytes) : held, to: .fetchSessions)
-        heldBytes = fits ? bytes : nil
+        reservedBytes = fits ? bytes : nil
     }
 
     func endRequest() {
-        if heldBytes == nil { clear() }
+        if reservedBytes == nil { clear() }
     }
 
     private func clear() {
-        forget(Array(parts.values))
-        parts = [:]
-        due = []
+        forget(Array(cachedPartitions.values))
+        cachedPartitions = [:]
+        dirtyPartitions = []
         watchedAtFollowers = []
         id = 0
-        memory.release(heldBytes ?? 0, to: .fetchSessions)
-        heldBytes = 0
+        memory.release(reservedBytes ?? 0, to: .fetchSessions)
+        reservedBytes = 0
     }
 
     func close() {

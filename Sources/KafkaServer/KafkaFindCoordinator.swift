@@ -55,13 +55,13 @@ struct KafkaFindCoordinator: Sendable {
                 zip(keys, denials).map { key, denial in
                     switch denial.map(Result.failure) ?? plan.result(for: key, in: found) {
                     case .success(let broker):
-                        Response.Coordinator(key: key, broker.seen(by: call.caller))
+                        Response.Coordinator(key: key, broker.advertised(to: call.caller))
                     case .failure(let failure): Response.Coordinator(key: key, failure)
                     }
                 }, call)
         }
-        let collector = ResultCollector(count: plan.groups.count, for: whole)
-        let lookups = plan.groups.indices.map { index in
+        let collector = ResultCollector(count: plan.lookupKeys.count, for: whole)
+        let lookups = plan.lookupKeys.indices.map { index in
             ServiceCall<BrokerRegistration>(
                 from: call.caller, on: call.eventLoop, mayBeForwarded: true
             ) {
@@ -69,7 +69,7 @@ struct KafkaFindCoordinator: Sendable {
             }
         }
         whole.whenCancelled { for lookup in lookups { lookup.cancel() } }
-        for (group, lookup) in zip(plan.groups, lookups) {
+        for (group, lookup) in zip(plan.lookupKeys, lookups) {
             coordinators.findBroker(group, lookup)
         }
     }
@@ -93,8 +93,8 @@ struct KafkaFindCoordinator: Sendable {
 /// Plans the coordinator lookups for many keys: one lookup serves all keys of the same partition.
 struct CoordinatorLookups: Sendable {
     /// The keys to look up.
-    private(set) var groups: [String] = []
-    /// The index in `groups` of each partition's key.
+    private(set) var lookupKeys: [String] = []
+    /// The index in `lookupKeys` of each partition's key.
     private var indices: [Int32: Int] = [:]
     private let partitionCount: Int
 
@@ -104,8 +104,8 @@ struct CoordinatorLookups: Sendable {
         for key in keys {
             let partition = partition(of: key)
             guard indices[partition] == nil else { continue }
-            indices[partition] = groups.count
-            groups.append(key)
+            indices[partition] = lookupKeys.count
+            lookupKeys.append(key)
         }
     }
 
@@ -113,14 +113,14 @@ struct CoordinatorLookups: Sendable {
         partitionCount > 0 ? coordinatingPartition(of: key, count: partitionCount) : 0
     }
 
-    /// - Parameter found: the results of the lookups for `groups`.
+    /// - Parameter found: the results of the lookups for `lookupKeys`.
     func result<Found>(
         for key: String, in found: [Result<Found, Failure>]
     ) -> Result<Found, Failure> {
         guard let index = indices[partition(of: key)], index < found.count else {
             return .failure(Failure(.coordinatorNotAvailable, "the lookup was cancelled"))
         }
-        if partitionCount == 0, key != groups[index], case .success = found[index] {
+        if partitionCount == 0, key != lookupKeys[index], case .success = found[index] {
             return .failure(
                 Failure(
                     .coordinatorNotAvailable,

@@ -26,7 +26,7 @@ struct KafkaFrames {
     var missingBytes: Int { size.map { $0 - frame.readableBytes } ?? 0 }
 
     /// Whether a request's size is known, and it waits to be admitted.
-    var isWaiting: Bool { size == nil && frame.readableBytes == Self.prefixBytes }
+    var isAwaitingAdmission: Bool { size == nil && frame.readableBytes == Self.prefixBytes }
 
     /// Consumes `received` until a request is complete, and returns it without its size prefix.
     ///

@@ -29,7 +29,7 @@ struct KafkaLeaderHints {
             let leader = state.leader.flatMap({ image.brokers[$0] })
         else { return Leader() }
         if !brokers.contains(where: { $0.id == leader.id }) {
-            brokers.append(leader.seen(by: caller))
+            brokers.append(leader.advertised(to: caller))
         }
         return Leader(id: leader.id.rawValue, epoch: state.leaderEpoch.rawValue)
     }

@@ -24,7 +24,7 @@ struct KafkaListOffsets: Sendable {
                 else { return nil }
                 return OffsetRequest(
                     partition: name, query: spec.query,
-                    currentLeaderEpoch: LeaderEpoch(known: partition.currentLeaderEpoch),
+                    currentLeaderEpoch: LeaderEpoch(ifKnown: partition.currentLeaderEpoch),
                     isolation: ReadIsolation(kafka: request.isolationLevel))
             }
         }
@@ -71,7 +71,7 @@ struct KafkaListOffsets: Sendable {
     ) {
         typealias Topic = Kafka.ListOffsets.Response.Topic
         let repeated = request.repeatedPartitions
-        let wanted = request.topics.flatMap { topic in
+        let requested = request.topics.flatMap { topic in
             topic.partitions.map { (PartitionName(topic: topic.name, partition: $0.partition), $0) }
         }
         let all: ServiceCall<[Result<[Int64], Failure>]> = call.forService { result in
@@ -92,8 +92,8 @@ struct KafkaListOffsets: Sendable {
             }
             call.respond(.init(topics: topics))
         }
-        all.performParts(count: wanted.count) { index, part in
-            let (name, partition) = wanted[index]
+        all.performParts(count: requested.count) { index, part in
+            let (name, partition) = requested[index]
             guard let spec = KafkaOffsetSpec(partition.timestamp, version: 0) else {
                 return part.fail(
                     Failure(.unsupportedVersion, "the timestamp needs a later version"))
@@ -131,7 +131,7 @@ struct KafkaListOffsets: Sendable {
                 EpochEndRequest(
                     partition: PartitionName(topic: topic.name, partition: partition.partition),
                     epoch: LeaderEpoch(partition.leaderEpoch),
-                    currentLeaderEpoch: LeaderEpoch(known: partition.currentLeaderEpoch))
+                    currentLeaderEpoch: LeaderEpoch(ifKnown: partition.currentLeaderEpoch))
             }
         }
         partitions.performAll(
@@ -175,7 +175,7 @@ extension Failure {
 
 extension LeaderEpoch {
     /// - Parameter rawValue: negative if the client knows no epoch.
-    init?(known rawValue: Int32) {
+    init?(ifKnown rawValue: Int32) {
         guard rawValue >= 0 else { return nil }
         self.init(rawValue)
     }

@@ -27,28 +27,28 @@ struct KafkaMetadata: Sendable {
         let named = request.topics?.map {
             $0.topicID == .zero ? $0 : .init(topicID: $0.topicID, name: nil)
         }
-        let wanted =
+        let requested =
             version == 0 && request.topics == []
             ? nil : named?.withoutRepetition { $0.name ?? $0.topicID.description }
         let visibility = service.visibility(for: caller)
         var failures: [String: Failure] = [:]
         if let topics, request.allowAutoTopicCreation, !service.brokerStatus().isFenced {
-            let names = (wanted ?? []).filter { $0.topicID == .zero }.compactMap(\.name)
+            let names = (requested ?? []).filter { $0.topicID == .zero }.compactMap(\.name)
             failures = await topics.autoCreate(
                 visibility.filter(names) { .topic($0) },
                 for: caller)
         }
         // A fenced broker may only have metadata from before its restart, and consumers with a pattern subscription
         // would drop all newer topics.
-        if wanted == nil { await waitUntilUnfenced() }
+        if requested == nil { await waitUntilUnfenced() }
         let image = service.metadata.current
         var response = Response(
             brokers: image.servingBrokers(for: caller).map {
                 Response.Broker($0)
             }, clusterID: service.clusterID)
-        response.controllerID = service.adminBroker?.rawValue ?? -1
-        if let wanted {
-            response.topics = wanted.map { describe($0, in: image, failures, for: caller) }
+        response.controllerID = service.advertisedController?.rawValue ?? -1
+        if let requested {
+            response.topics = requested.map { describe($0, in: image, failures, for: caller) }
         } else {
             response.topics = service.visibleTopics(in: image, for: caller).map {
                 Response.Topic($0, in: image)
@@ -74,23 +74,23 @@ struct KafkaMetadata: Sendable {
     }
 
     private func describe(
-        _ wanted: Kafka.Metadata.Request.Topic, in image: MetadataImage,
+        _ requested: Kafka.Metadata.Request.Topic, in image: MetadataImage,
         _ failures: [String: Failure], for caller: Caller
     ) -> Kafka.Metadata.Response.Topic {
         do throws(Failure) {
-            let reference = TopicReference(name: wanted.name ?? "", id: wanted.topicID)
+            let reference = TopicReference(name: requested.name ?? "", id: requested.topicID)
             if let known = try service.topic(reference, in: image, for: caller) {
                 return Response.Topic(known, in: image)
             }
         } catch {
             return Response.Topic(
-                error: error.kafkaCode, name: wanted.name, topicID: wanted.topicID)
+                error: error.kafkaCode, name: requested.name, topicID: requested.topicID)
         }
-        var topic = Response.Topic(name: wanted.name, topicID: wanted.topicID)
+        var topic = Response.Topic(name: requested.name, topicID: requested.topicID)
         if service.brokerStatus().isFenced {
             // A fenced broker's metadata may be stale, so the client gets a retriable error.
             topic.error = .leaderNotAvailable
-        } else if let name = wanted.name {
+        } else if let name = requested.name {
             topic.error =
                 failures[name].map { $0.isRetriable ? .leaderNotAvailable : $0.kafkaCode }
                 ?? ErrorCode(ofUnknownTopic: name)

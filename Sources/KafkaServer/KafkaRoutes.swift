@@ -149,7 +149,7 @@ package struct KafkaRoutes: Sendable {
 struct KafkaRoute: Sendable {
     struct Options: Sendable {
         /// The size limit of a request, unless `socket.request.max.bytes` is lower.
-        var maxRequestBytes = Router.smallRequest
+        var maxRequestBytes = Router.smallRequestBytes
         /// Whether a request may start while earlier pipelined ones await their responses; effects stay in order.
         var isPipelined = false
         /// Whether the handler uses `KafkaCall.exchange`, and so must run on the connection's loop and yield it itself.

@@ -15,7 +15,7 @@ struct KafkaTopicCreation: Sendable {
     /// The maximum number of topics that one request creates automatically.
     private static let maxAutoCreations = 100
     /// The maximum number of topics whose configs a validation returns, because no quota limits validations.
-    private static let maxPreviews = 1_000
+    private static let maxValidatedTopicsWithConfigs = 1_000
 
     func createTopics(
         _ request: Kafka.CreateTopics.Request, _ context: KafkaContext
@@ -30,7 +30,7 @@ struct KafkaTopicCreation: Sendable {
             return response
         }
         let quota = KafkaMutationQuota(
-            Kafka.CreateTopics.self, context, usage: admin.services.cluster.usage)
+            Kafka.CreateTopics.self, context, quotaManager: admin.services.cluster.quotaManager)
         let repeated = request.topics.repeatedKeys { $0.name }
         let topics = request.topics.withoutRepetition(by: { $0.name })
         // Stop if the client has disconnected; it will retry.
@@ -46,7 +46,7 @@ struct KafkaTopicCreation: Sendable {
         }
         guard context.version >= 5 else { return response }
         for index in response.topics.indices where response.topics[index].error == nil {
-            if request.validateOnly, index >= Self.maxPreviews {
+            if request.validateOnly, index >= Self.maxValidatedTopicsWithConfigs {
                 response.topics[index].configError = .policyViolation
                 continue
             }

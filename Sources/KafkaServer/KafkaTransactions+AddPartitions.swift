@@ -60,7 +60,7 @@ extension KafkaTransactions {
         let id = request.transactionalID
         let producer = ProducerEpoch(id: request.producerID, epoch: request.producerEpoch)
         guard request.verifyOnly else {
-            let addition: ServiceCall<TransactionResponse> = call.part { result in
+            let addition: ServiceCall<TransactionResponse> = call.childCall { result in
                 respond { result.code(supportsProducerFenced: version >= 2) }
             }
             return transactions.perform(
@@ -68,7 +68,8 @@ extension KafkaTransactions {
         }
         // X4: each check hashes the id, which may be long, so a repeated partition is checked once.
         let distinct = added.withoutRepetition { $0 }
-        let checks: ServiceCall<[Result<TransactionResponse, Failure>]> = call.step { results in
+        let checks: ServiceCall<[Result<TransactionResponse, Failure>]> = call.chainedCall {
+            results in
             let outcomes = Dictionary(uniqueKeysWithValues: zip(distinct, results))
             var rest = added.makeIterator()
             respond { rest.next().flatMap { outcomes[$0]?.code() } }

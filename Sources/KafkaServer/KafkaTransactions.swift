@@ -133,7 +133,7 @@ struct KafkaTransactions: Sendable {
             call.respond(.init(transactionStates: (try? $0.get()) ?? []))
         }
         serviceCall.gather(request.transactionalIDs.withoutRepetition { $0 }) { id, part in
-            let found: ServiceCall<Transaction> = part.part { result in
+            let found: ServiceCall<Transaction> = part.childCall { result in
                 guard case .success(let known) = result else {
                     return part.succeed([Described(error: result.code(), transactionalID: id)])
                 }
@@ -242,7 +242,7 @@ struct KafkaTransactions: Sendable {
         // Few at a time, because each may call every transaction coordinator.
         partitions.performAll(
             aborts, batchSize: 16,
-            serviceCall.part(as: .node(transactions)) { serviceCall.complete($0) })
+            serviceCall.childCall(as: .node(transactions)) { serviceCall.complete($0) })
     }
 }
 
@@ -259,7 +259,7 @@ extension Kafka.DescribeProducers.Response.Topic.Partition.Producer {
 extension Result where Failure == Essentials.Failure {
     /// The error code for transaction APIs; `nil` for success.
     ///
-    /// - Parameter knowsFencing: whether the request's version supports `PRODUCER_FENCED`.
+    /// - Parameter supportsProducerFenced: whether the request's version supports `PRODUCER_FENCED`.
     func code(supportsProducerFenced: Bool = true) -> ErrorCode? {
         guard case .failure(let error) = self else { return nil }
         return error.code == .producerFenced && !supportsProducerFenced

@@ -11,14 +11,14 @@ final class RejectedRequestLog: Sendable {
         static let interval = Duration.seconds(60)
         static let maxLines = 20
 
-        private var reset = TokenBucket()
-        private var logged: Set<Int> = []
+        private var resetTimer = TokenBucket()
+        private var loggedKeys: Set<Int> = []
         private var suppressed = 0
 
         /// Returns the number of lines suppressed since the last admitted one, or `nil` to suppress this one.
         mutating func admit(_ key: some Hashable, now: MonotonicTime) -> Int? {
-            if reset.admit(oncePer: Self.interval, now: now) { logged = [] }
-            guard logged.count < Self.maxLines, logged.insert(key.hashValue).inserted else {
+            if resetTimer.admit(oncePer: Self.interval, now: now) { loggedKeys = [] }
+            guard loggedKeys.count < Self.maxLines, loggedKeys.insert(key.hashValue).inserted else {
                 suppressed += 1
                 return nil
             }

@@ -61,12 +61,12 @@ struct MetadataDumpCommand: AsyncParsableCommand {
             )
         }
         var printer = RecordPrinter(output.output)
-        for file in readable where !printer.isBroken {
+        for file in readable where !printer.isPipeClosed {
             printer.file = readable.count > 1 ? file : nil
             do {
                 try MetadataFiles.read(file, from: fromOffset ?? 0) { record in
                     try printer.print(record)
-                    return !printer.isBroken
+                    return !printer.isPipeClosed
                 }
             } catch {
                 // The records before the corruption are valid, and may be all that remains.
@@ -94,7 +94,8 @@ struct MetadataDumpCommand: AsyncParsableCommand {
             }
             try printer.flush()
             // Stop if the response does not advance the offset, to avoid an endless loop.
-            guard page.nextOffset < limit, page.nextOffset > next ?? -1, !printer.isBroken else {
+            guard page.nextOffset < limit, page.nextOffset > next ?? -1, !printer.isPipeClosed
+            else {
                 return
             }
             next = page.nextOffset
@@ -124,7 +125,7 @@ struct RecordPrinter {
         self.format = format
     }
 
-    var isBroken: Bool { sink.isBroken }
+    var isPipeClosed: Bool { sink.isPipeClosed }
 
     mutating func print(_ record: DumpedRecord) throws(CommandFailure) {
         switch format {

@@ -43,7 +43,7 @@ struct StorageRestoreCommand: AsyncParsableCommand {
 
     func run() async throws {
         let configuration = try node.load()
-        let (lost, known) = try scanDirectories(configuration)
+        let (lost, intact) = try scanDirectories(configuration)
         guard let directory = lost.first else {
             return print(
                 "Nothing to restore: every directory with logs has a valid \(MetaProperties.fileName)."
@@ -62,7 +62,7 @@ struct StorageRestoreCommand: AsyncParsableCommand {
                     + "controller: `millrace quorum remove-voter \(configuration.nodeID)`, move the "
                     + "directory away, and format it with --no-initial-controllers")
         }
-        let (cluster, id) = try await identity(configuration, known)
+        let (cluster, id) = try await resolveIDs(configuration, intact)
         let file = directory + "/" + MetaProperties.fileName
         // Keep the corrupt file for later inspection.
         if access(file, F_OK) == 0 { rename(file, file + ".damaged") }
@@ -76,11 +76,11 @@ struct StorageRestoreCommand: AsyncParsableCommand {
     /// Returns the directories whose `meta.properties` is missing or corrupt, and the properties of the others.
     private func scanDirectories(
         _ configuration: NodeConfiguration
-    ) throws -> (lost: [String], known: [MetaProperties]) {
-        var (lost, known): ([String], [MetaProperties]) = ([], [])
+    ) throws -> (lost: [String], intact: [MetaProperties]) {
+        var (lost, intact): ([String], [MetaProperties]) = ([], [])
         for directory in configuration.allDirectories {
             do throws(MetaPropertiesError) {
-                known.append(try MetaProperties.check(directory, nodeID: configuration.nodeID))
+                intact.append(try MetaProperties.check(directory, nodeID: configuration.nodeID))
             } catch {
                 switch error {
                 case .lost, .corrupt: lost.append(directory)
@@ -90,19 +90,19 @@ struct StorageRestoreCommand: AsyncParsableCommand {
                 }
             }
         }
-        return (lost, known)
+        return (lost, intact)
     }
 
-    private func identity(
-        _ configuration: NodeConfiguration, _ known: [MetaProperties]
+    private func resolveIDs(
+        _ configuration: NodeConfiguration, _ intact: [MetaProperties]
     ) async throws -> (cluster: String, directory: DirectoryID) {
         let id = configuration.nodeID
         let given = directoryID.flatMap { DirectoryID($0) }
-        if let given, let cluster = clusterID ?? known.first?.clusterID { return (cluster, given) }
+        if let given, let cluster = clusterID ?? intact.first?.clusterID { return (cluster, given) }
         return try await client.withClient(notice: nil) { client in
             let admin = Admin(client: client)
             let (cluster, controllers) = try await quorum(admin)
-            if let expected = clusterID ?? known.first?.clusterID, expected != cluster {
+            if let expected = clusterID ?? intact.first?.clusterID, expected != cluster {
                 throw CommandFailure(
                     "connected to cluster \(cluster), but expected \(expected); specify a node of that "
                         + "cluster with --bootstrap")
@@ -113,7 +113,7 @@ struct StorageRestoreCommand: AsyncParsableCommand {
                 ? controllers.filter { $0.id == id.rawValue }.compactMap(\.directory)
                 : try await registeredDirectories(of: id.rawValue, admin)
             let missing = Set(registered.compactMap { DirectoryID($0) })
-                .subtracting(known.map(\.directoryID))
+                .subtracting(intact.map(\.directoryID))
             guard let found = missing.first, missing.count == 1 else {
                 throw CommandFailure(
                     "the cluster metadata has \(missing.count) candidate directory IDs for node \(id) "

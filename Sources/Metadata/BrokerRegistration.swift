@@ -57,7 +57,7 @@ package struct BrokerRegistration: Equatable, Sendable {
     }
 
     /// Returns this broker with the address advertised on the caller's listener.
-    package func seen(by caller: Caller) -> BrokerRegistration {
+    package func advertised(to caller: Caller) -> BrokerRegistration {
         guard let address = otherListeners.first(where: { $0.name == caller.listener }) else {
             return self
         }

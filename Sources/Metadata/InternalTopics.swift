@@ -19,7 +19,7 @@ package enum InternalTopics {
     ///
     /// - Parameter action: the operation, such as "be deleted".
     /// - Throws: `INVALID_TOPIC_EXCEPTION`.
-    package static func protect(_ topic: String, from action: String) throws(Failure) {
+    package static func rejectIfInternal(_ topic: String, action: String) throws(Failure) {
         guard contains(topic) else { return }
         throw Failure(
             .invalidTopicException,

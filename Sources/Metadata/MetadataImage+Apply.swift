@@ -12,7 +12,7 @@ extension MetadataImage {
     ) throws(MetadataError) {
         try advance(past: offset)
         var changes: MetadataDelta?
-        try change(record, changes: &changes)
+        try replay(record, changes: &changes)
     }
 
     /// Applies the record at `offset`, and adds its effects to `delta`.
@@ -24,11 +24,11 @@ extension MetadataImage {
         // Keeps a single owner, or each insertion would copy the delta's sets.
         delta = MetadataDelta()
         defer { delta = changes ?? MetadataDelta() }
-        try change(record, changes: &changes)
+        try replay(record, changes: &changes)
     }
 
     /// Applies a record without checking its offset, and adds its effects to `changes` unless that is `nil`.
-    mutating func change(
+    mutating func replay(
         _ record: MetadataRecord, changes: inout MetadataDelta?
     ) throws(MetadataError) {
         switch record {
@@ -76,7 +76,7 @@ extension MetadataImage {
             changes?.changedConfigs.insert(change.resource)
         case .access(let change):
             let isLegacy = featureLevel < MetadataFeatures.bytewisePrincipals
-            let legacy = isLegacy ? access.legacyMeaning(of: change) : nil
+            let legacy = isLegacy ? access.legacyEquivalent(of: change) : nil
             access.apply(legacy ?? change)
         case .producerIDs(_, _, let next):
             nextProducerID = max(nextProducerID, next)
@@ -101,7 +101,7 @@ extension MetadataImage {
         guard let topic = topics.removeValue(forKey: id) else { throw .unknownTopic(id) }
         topicIDs[topic.name] = nil
         for (number, state) in topic.partitions.enumerated() {
-            index(
+            updateIndexes(
                 TopicPartition(topic: id, partition: Int32(number)), from: state, to: nil)
             countReplicas(-state.replicas.count, of: topic.owner)
         }
@@ -114,8 +114,8 @@ extension MetadataImage {
         guard let count = topics[id.topic]?.partitions.count else { throw .unknownTopic(id.topic) }
         guard Int(id.partition) == count else { throw .unknownPartition(id) }
         if let rule = state.violatedInvariant { throw .invalidPartition(id, rule) }
-        topics[id.topic]?.partitions.append(state.compacted)
-        index(id, from: nil, to: state)
+        topics[id.topic]?.partitions.append(state.withSharedStorage)
+        updateIndexes(id, from: nil, to: state)
         countReplicas(state.replicas.count, of: topics[id.topic]?.owner ?? .anonymous)
     }
 
@@ -156,8 +156,8 @@ extension MetadataImage {
         }
         new.recordFormerReplicas(of: old, isLeaderComplete: change.electionReason != .unclean)
         if let rule = new.violatedInvariant { throw .invalidPartition(change.id, rule) }
-        topics[change.id.topic]?.partitions[Int(change.id.partition)] = new.compacted
-        index(change.id, from: old, to: new)
+        topics[change.id.topic]?.partitions[Int(change.id.partition)] = new.withSharedStorage
+        updateIndexes(change.id, from: old, to: new)
         if new.replicas.count != old.replicas.count, let owner = topics[change.id.topic]?.owner {
             countReplicas(new.replicas.count - old.replicas.count, of: owner)
         }

@@ -25,14 +25,14 @@ package struct MetadataImage: Equatable, Sendable {
     // Indexes derived from the fields above, so that a change need not scan the whole image.
 
     /// What each broker hosts; a broker without replicas has no entry.
-    package private(set) var hosted: TreeDictionary<NodeID, HostedPartitions> = [:]
+    package private(set) var partitionsByBroker: TreeDictionary<NodeID, HostedPartitions> = [:]
     /// Partitions whose preferred replica is in sync but does not lead.
-    package private(set) var displaced: TreeSet<TopicPartition> = []
+    package private(set) var imbalancedPartitions: TreeSet<TopicPartition> = []
 
     /// Partitions without a leader, or with eligible leader replicas.
-    package private(set) var unsettled: TreeSet<TopicPartition> = []
+    package private(set) var leaderlessOrWithELR: TreeSet<TopicPartition> = []
     /// Partitions with a reassignment in progress.
-    package private(set) var reassigned: TreeSet<TopicPartition> = []
+    package private(set) var reassigningPartitions: TreeSet<TopicPartition> = []
 
     /// How many replicas the topics of each principal have.
     package private(set) var ownedReplicas: TreeDictionary<Principal, Int> = [:]
@@ -55,17 +55,23 @@ package struct MetadataImage: Equatable, Sendable {
 
     /// The partitions of which `broker` holds a replica, in no order.
     package func partitions(on broker: NodeID) -> TreeSet<TopicPartition> {
-        hosted[broker]?.partitions ?? []
+        partitionsByBroker[broker]?.partitions ?? []
     }
 
     /// How many partitions `broker` leads.
-    package func leaderCount(of broker: NodeID) -> Int { hosted[broker]?.leaderCount ?? 0 }
+    package func leaderCount(of broker: NodeID) -> Int {
+        partitionsByBroker[broker]?.leaderCount ?? 0
+    }
 
     /// How many replicas `broker` holds.
-    package func replicaCount(of broker: NodeID) -> Int { hosted[broker]?.partitions.count ?? 0 }
+    package func replicaCount(of broker: NodeID) -> Int {
+        partitionsByBroker[broker]?.partitions.count ?? 0
+    }
 
     /// How many replicas on `broker` are offline.
-    package func offlineCount(of broker: NodeID) -> Int { hosted[broker]?.offlineCount ?? 0 }
+    package func offlineCount(of broker: NodeID) -> Int {
+        partitionsByBroker[broker]?.offlineCount ?? 0
+    }
 
     /// Brokers that may lead and join ISRs, by id.
     package var activeBrokers: [BrokerRegistration] {
@@ -93,40 +99,55 @@ package struct MetadataImage: Equatable, Sendable {
     }
 
     /// Updates the derived indexes for a partition that was created, changed or removed.
-    mutating func index(_ id: TopicPartition, from old: PartitionState?, to new: PartitionState?) {
+    mutating func updateIndexes(
+        _ id: TopicPartition, from old: PartitionState?, to new: PartitionState?
+    ) {
         if old?.replicas != new?.replicas {
             for broker in old?.replicas ?? [] {
-                hosted[broker]?.partitions.remove(id)
+                partitionsByBroker[broker]?.partitions.remove(id)
             }
             for broker in new?.replicas ?? [] {
-                hosted[broker, default: HostedPartitions()].partitions.insert(id)
+                partitionsByBroker[broker, default: HostedPartitions()].partitions.insert(id)
             }
-            if let leader = old?.preferredLeader { hosted[leader]?.preferredCount -= 1 }
-            if let leader = new?.preferredLeader { hosted[leader]?.preferredCount += 1 }
+            if let leader = old?.preferredLeader { partitionsByBroker[leader]?.preferredCount -= 1 }
+            if let leader = new?.preferredLeader { partitionsByBroker[leader]?.preferredCount += 1 }
         }
         if old?.leader != new?.leader {
-            if let leader = old?.leader { hosted[leader]?.leaderCount -= 1 }
-            if let leader = new?.leader { hosted[leader]?.leaderCount += 1 }
+            if let leader = old?.leader { partitionsByBroker[leader]?.leaderCount -= 1 }
+            if let leader = new?.leader { partitionsByBroker[leader]?.leaderCount += 1 }
         }
         if old?.offlineReplicas != new?.offlineReplicas {
-            for broker in old?.offlineReplicas ?? [] { hosted[broker]?.offlineCount -= 1 }
-            for broker in new?.offlineReplicas ?? [] { hosted[broker]?.offlineCount += 1 }
+            for broker in old?.offlineReplicas ?? [] {
+                partitionsByBroker[broker]?.offlineCount -= 1
+            }
+            for broker in new?.offlineReplicas ?? [] {
+                partitionsByBroker[broker]?.offlineCount += 1
+            }
         }
-        for broker in old?.replicas ?? [] where hosted[broker]?.partitions.isEmpty == true {
-            hosted[broker] = nil
+        for broker in old?.replicas ?? []
+        where partitionsByBroker[broker]?.partitions.isEmpty == true {
+            partitionsByBroker[broker] = nil
         }
-        if new?.isDisplaced != old?.isDisplaced {
-            if new?.isDisplaced == true { displaced.insert(id) } else { displaced.remove(id) }
+        if new?.isImbalanced != old?.isImbalanced {
+            if new?.isImbalanced == true {
+                imbalancedPartitions.insert(id)
+            } else {
+                imbalancedPartitions.remove(id)
+            }
         }
         if new?.isBeingReassigned != old?.isBeingReassigned {
             if new?.isBeingReassigned == true {
-                reassigned.insert(id)
+                reassigningPartitions.insert(id)
             } else {
-                reassigned.remove(id)
+                reassigningPartitions.remove(id)
             }
         }
-        if new?.isUnsettled != old?.isUnsettled {
-            if new?.isUnsettled == true { unsettled.insert(id) } else { unsettled.remove(id) }
+        if new?.isLeaderlessOrHasELR != old?.isLeaderlessOrHasELR {
+            if new?.isLeaderlessOrHasELR == true {
+                leaderlessOrWithELR.insert(id)
+            } else {
+                leaderlessOrWithELR.remove(id)
+            }
         }
     }
 }

@@ -100,7 +100,7 @@ extension BrokerRegistration {
 }
 
 extension PartitionState {
-    /// - Parameter id: left out where it goes without saying.
+    /// - Parameter id: `nil` to omit the topic id and partition number.
     func json(id: TopicPartition?) -> JSONValue {
         JSONValue(fields: [
             "topicId": id.map { JSONValue($0.topic.description) },

@@ -35,7 +35,7 @@ package struct MetadataImageBuilder {
     package mutating func add(_ record: MetadataRecord) throws(MetadataError) {
         // A delta against an empty image would be useless.
         var changes: MetadataDelta?
-        try image.change(record, changes: &changes)
+        try image.replay(record, changes: &changes)
     }
 
     /// The image after the log up to `endOffset`, whose last record has leader epoch `epoch`.

@@ -68,7 +68,7 @@ package struct PartitionState: Equatable, Sendable {
     }
 
     /// The same state with `isr` sharing the storage of `replicas` if they are equal, which saves memory.
-    var compacted: PartitionState {
+    var withSharedStorage: PartitionState {
         var state = self
         if isr == replicas { state.isr = replicas }
         return state
@@ -80,7 +80,7 @@ package struct PartitionState: Equatable, Sendable {
     /// The replicas without those being added.
     ///
     /// `min.insync.replicas` is based on these, so that adding replicas never blocks writes.
-    package var settledReplicas: [NodeID] {
+    package var originalReplicas: [NodeID] {
         addingReplicas.isEmpty ? replicas : replicas.filter { !addingReplicas.contains($0) }
     }
 
@@ -92,7 +92,7 @@ package struct PartitionState: Equatable, Sendable {
     /// Whether the preferred replica is in sync but does not lead.
     ///
     /// False during a reassignment, which moves the leader once, at its end.
-    var isDisplaced: Bool {
+    var isImbalanced: Bool {
         guard !isBeingReassigned, let preferredLeader, leader != preferredLeader else {
             return false
         }
@@ -106,7 +106,7 @@ package struct PartitionState: Equatable, Sendable {
     }
 
     /// Whether it has no leader, or eligible leader replicas.
-    package var isUnsettled: Bool { leader == nil || !eligibleLeaderReplicas.isEmpty }
+    package var isLeaderlessOrHasELR: Bool { leader == nil || !eligibleLeaderReplicas.isEmpty }
 
     /// The invariant that this state violates, if any; no committed state does (C8: ISR and ELR are disjoint replicas).
     package var violatedInvariant: String? {

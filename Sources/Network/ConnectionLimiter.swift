@@ -185,7 +185,7 @@ final class ConnectionLimiter: Sendable {
             return false
         }
         connection.isOnProbation = isOnProbation
-        connection.onNode = { self.markAsNode(id, at: host) }
+        connection.onNodeIdentified = { self.markAsNode(id, at: host) }
         channel.closeFuture.whenComplete { _ in
             self.state.withLock { state in
                 state.connections[id] = nil

@@ -14,7 +14,7 @@ package final class MemoryAccount: @unchecked Sendable {
         /// When the account last made progress with this memory.
         var progressTime = MonotonicTime.zero
         /// Bytes that were received or released since then.
-        var movedBytes = 0
+        var bytesSinceProgress = 0
         /// Bytes that move to this pool when the client authenticates.
         var deferredBytes = 0
     }
@@ -31,7 +31,7 @@ package final class MemoryAccount: @unchecked Sendable {
     let id: ObjectIdentifier?
     let host: String
     /// A sequence number in order of opening.
-    var number = 0
+    var sequenceNumber = 0
     /// `nil` if the account is never evicted.
     var evict: (@Sendable () -> Void)?
     var isAuthenticated: Bool
@@ -71,13 +71,13 @@ package final class MemoryAccount: @unchecked Sendable {
     func accept(bytes: Int) { budget.update { $0.accept(self, bytes: bytes) } }
 
     /// Records that a large request was admitted and never arrived.
-    package func recordAbandonedRequest() { budget.update { $0.suspect(self) } }
+    package func recordAbandonedRequest() { budget.update { $0.markSuspect(self) } }
 
     /// Moves the connection's memory from the pool `unauthenticated` to the regular pools.
     package func authenticate() { budget.update { $0.authenticate(self) } }
 
     /// Exempts the connection from eviction (X2: an authenticated node is never evicted).
-    package func protect() { budget.update { $0.protect(self) } }
+    package func exemptFromEviction() { budget.update { $0.exemptFromEviction(self) } }
 
     /// Reserves memory for a request that has yet to arrive, if it is available now.
     ///

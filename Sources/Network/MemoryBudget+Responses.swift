@@ -25,7 +25,7 @@ extension MemoryBudget {
         deinit {
             let bytes = byteCount + padding.load(ordering: .relaxed)
             account.budget.update { [account] in
-                $0.release(share: bytes, of: account)
+                $0.release(reserved: bytes, of: account)
             }
         }
 
@@ -42,15 +42,15 @@ extension MemoryBudget {
     /// A read that waits for memory.
     package final class Waiter: Sendable {
         fileprivate let account: MemoryAccount
-        fileprivate let wanted: Int
+        fileprivate let requestedBytes: Int
         private let body: Mutex<(@Sendable (Reservation) -> Void)?>
 
         fileprivate init(
-            _ wanted: Int, for account: MemoryAccount,
+            _ requestedBytes: Int, for account: MemoryAccount,
             _ body: @escaping @Sendable (Reservation) -> Void
         ) {
             self.account = account
-            self.wanted = wanted
+            self.requestedBytes = requestedBytes
             self.body = Mutex(body)
         }
 
@@ -59,12 +59,14 @@ extension MemoryBudget {
 
         fileprivate var isCancelled: Bool { body.withLock { $0 == nil } }
 
-        fileprivate func fire(_ share: Reservation) { body.withLock { $0.take() }?(share) }
+        fileprivate func fire(_ reservation: Reservation) {
+            body.withLock { $0.take() }?(reservation)
+        }
     }
 
     package enum ReservationResult: Sendable {
-        case share(Reservation)
-        case waits(Waiter)
+        case granted(Reservation)
+        case queued(Waiter)
     }
 
     /// The minimum grant for a read, unless it requests less.
@@ -81,36 +83,38 @@ extension MemoryBudget {
     ) -> ReservationResult {
         update { ledger in
             let account = ledger.account(of: owner, in: self)
-            if let share = ledger.grantInTurn(bytes, to: account) { return .share(share) }
+            if let reservation = ledger.grantInQueueOrder(bytes, to: account) {
+                return .granted(reservation)
+            }
             let waiter = Waiter(bytes, for: account, body)
-            ledger.readers.append(waiter)
-            scheduleReaderCheck(&ledger)
-            return .waits(waiter)
+            ledger.responseWaiters.append(waiter)
+            scheduleWaiterCheck(&ledger)
+            return .queued(waiter)
         }
     }
 
     /// Checks for stalled connections once a second while reads wait.
-    private func scheduleReaderCheck(_ ledger: inout MemoryLedger) {
-        guard !ledger.isReaderCheckScheduled, !ledger.readers.isEmpty else { return }
-        ledger.isReaderCheckScheduled = true
+    private func scheduleWaiterCheck(_ ledger: inout MemoryLedger) {
+        guard !ledger.isWaiterCheckScheduled, !ledger.responseWaiters.isEmpty else { return }
+        ledger.isWaiterCheckScheduled = true
         ledger.effects.append { [weak self] in
             _ = Task { [weak self] in
                 try? await Task.sleep(for: .seconds(1))
                 guard let self else { return }
                 self.update { ledger in
-                    ledger.isReaderCheckScheduled = false
-                    ledger.evictForReaders()
-                    self.scheduleReaderCheck(&ledger)
+                    ledger.isWaiterCheckScheduled = false
+                    ledger.evictForResponseWaiters()
+                    self.scheduleWaiterCheck(&ledger)
                 }
             }
         }
     }
 
     /// Reserves up to `bytes` for a read that must not wait, because it holds memory that others may wait for.
-    package func takeNow(_ bytes: Int, for owner: ObjectIdentifier) -> Reservation? {
+    package func reserveWithoutWaiting(_ bytes: Int, for owner: ObjectIdentifier) -> Reservation? {
         update { ledger in
             let account = ledger.account(of: owner, in: self)
-            return ledger.grantInTurn(bytes, to: account)
+            return ledger.grantInQueueOrder(bytes, to: account)
         }
     }
 }
@@ -141,19 +145,19 @@ extension MemoryLedger {
         accounts[owner] ?? MemoryAccount(in: budget, id: owner, host: "", evict: nil)
     }
 
-    fileprivate mutating func release(share bytes: Int, of account: MemoryAccount) {
+    fileprivate mutating func release(reserved bytes: Int, of account: MemoryAccount) {
         change(by: -bytes, in: .responses, for: account)
-        if account.number == 0, account[.responses].bytes == 0, let id = account.id,
+        if account.sequenceNumber == 0, account[.responses].bytes == 0, let id = account.id,
             accounts[id] === account
         {
             accounts[id] = nil
         }
     }
 
-    fileprivate mutating func grantInTurn(_ bytes: Int, to account: MemoryAccount)
+    fileprivate mutating func grantInQueueOrder(_ bytes: Int, to account: MemoryAccount)
         -> MemoryBudget.Reservation?
     {
-        readers.isEmpty || account[.responses].bytes == 0 ? grant(bytes, to: account) : nil
+        responseWaiters.isEmpty || account[.responses].bytes == 0 ? grant(bytes, to: account) : nil
     }
 
     private mutating func grant(_ bytes: Int, to account: MemoryAccount) -> MemoryBudget
@@ -169,22 +173,24 @@ extension MemoryLedger {
             let fits = self[.responses].used + granted + padding <= limits[.responses] / 8 * 7
             // X2: clients cannot starve nodes. Nodes and internal readers have no `evict`, and so never wait here.
             guard fits || account.evict == nil else {
-                readersStarvedSince = readersStarvedSince ?? now
+                waitersStarvedSince = waitersStarvedSince ?? now
                 return nil
             }
         }
-        if account.evict != nil { readersStarvedSince = nil }
-        if account.number == 0, let id = account.id, accounts[id] == nil { accounts[id] = account }
+        if account.evict != nil { waitersStarvedSince = nil }
+        if account.sequenceNumber == 0, let id = account.id, accounts[id] == nil {
+            accounts[id] = account
+        }
         count(granted + padding, in: .responses, for: account)
         return MemoryBudget.Reservation(granted, padding: padding, of: account)
     }
 
     /// Evicts clients that do not read their responses, if a connection that holds none has to wait.
-    mutating func evictForReaders() {
-        wakeReaders(isOwnerFree: true)
-        guard readers.contains(where: { $0.account[.responses].bytes == 0 }) else { return }
+    mutating func evictForResponseWaiters() {
+        wakeResponseWaiters(allowsOvertaking: true)
+        guard responseWaiters.contains(where: { $0.account[.responses].bytes == 0 }) else { return }
         // A client can retain one response indefinitely while it reads others.
-        let isStuck = readersStarvedSince.map { now >= $0 + .seconds(30) } ?? false
+        let isStuck = waitersStarvedSince.map { now >= $0 + .seconds(30) } ?? false
         let victims = accounts.values.filter {
             isStalled($0, in: .responses) || isStuck && $0[.responses].bytes > 0 && $0.evict != nil
         }
@@ -196,19 +202,19 @@ extension MemoryLedger {
     }
 
     /// Grants free memory to the longest-waiting reads, and to connections that hold nothing.
-    mutating func wakeReaders(isOwnerFree: Bool) {
+    mutating func wakeResponseWaiters(allowsOvertaking: Bool) {
         var passed: [MemoryBudget.Waiter] = []
-        while let waiter = readers.popFirst() {
+        while let waiter = responseWaiters.popFirst() {
             if waiter.isCancelled { continue }
-            if let share = grant(waiter.wanted, to: waiter.account) {
-                effects.append { waiter.fire(share) }
+            if let reservation = grant(waiter.requestedBytes, to: waiter.account) {
+                effects.append { waiter.fire(reservation) }
             } else {
                 passed.append(waiter)
                 // Only a connection without response memory may overtake this waiter, and none has just released its
                 // last.
-                if !isOwnerFree { break }
+                if !allowsOvertaking { break }
             }
         }
-        for waiter in passed.reversed() { readers.prepend(waiter) }
+        for waiter in passed.reversed() { responseWaiters.prepend(waiter) }
     }
 }

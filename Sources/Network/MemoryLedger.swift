@@ -15,7 +15,7 @@ struct MemoryLedger {
     }
 
     /// The request memory that a connection may always hold.
-    private static let minShare = 16 << 10
+    private static let minFairShareBytes = 16 << 10
     /// The minimum transfer that counts as progress, unless the connection holds less.
     private static let progressBytes = 64 << 10
     /// For how long new connections are suspect after one from their address has abandoned a request.
@@ -32,19 +32,19 @@ struct MemoryLedger {
     /// The accounts by connection.
     var accounts: [ObjectIdentifier: MemoryAccount] = [:]
     /// Reads that wait for the pool `responses`.
-    var readers = CircularBuffer<MemoryBudget.Waiter>()
-    var isReaderCheckScheduled = false
+    var responseWaiters = CircularBuffer<MemoryBudget.Waiter>()
+    var isWaiterCheckScheduled = false
     /// Since when every connection without response memory has been denied some.
-    var readersStarvedSince: MonotonicTime?
+    var waitersStarvedSince: MonotonicTime?
     /// The sum of the accounts' `expressBytes`.
     private var expressBytes = 0
     /// When a connection from each address last abandoned a request.
     private var suspectHosts: [String: MonotonicTime] = [:]
     private var nodeHosts: Set<String> = []
     /// Requests that wait for the pool `requests`; an entry is stale once its account has another ticket.
-    private var queue = CircularBuffer<(account: MemoryAccount, ticket: Int)>()
+    private var requestWaiters = CircularBuffer<(account: MemoryAccount, ticket: Int)>()
     private var pools = MemoryPool.allCases.map { _ in PoolState() }
-    private var lastNumber = 0
+    private var lastSequenceNumber = 0
     private var warnings = TokenBucket()
 
     init(limits: MemoryLimits, logger: Logger?) {
@@ -57,13 +57,13 @@ struct MemoryLedger {
         set { pools[pool.rawValue] = newValue }
     }
 
-    var isUnderPressure: Bool { !queue.isEmpty || self[.requests].exhaustedSince != nil }
+    var isUnderPressure: Bool { !requestWaiters.isEmpty || self[.requests].exhaustedSince != nil }
 
     // MARK: Accounts
 
     mutating func open(_ account: MemoryAccount) {
-        lastNumber += 1
-        account.number = lastNumber
+        lastSequenceNumber += 1
+        account.sequenceNumber = lastSequenceNumber
         account.isSuspect =
             suspectHosts[account.host].map { now < $0 + Self.suspicionTime } ?? false
         if let id = account.id { accounts[id] = account }
@@ -94,7 +94,7 @@ struct MemoryLedger {
         }
     }
 
-    mutating func suspect(_ account: MemoryAccount) {
+    mutating func markSuspect(_ account: MemoryAccount) {
         account.isSuspect = true
         if suspectHosts.count == Self.maxHosts { suspectHosts = [:] }
         suspectHosts[account.host] = now
@@ -110,7 +110,7 @@ struct MemoryLedger {
         }
     }
 
-    mutating func protect(_ account: MemoryAccount) {
+    mutating func exemptFromEviction(_ account: MemoryAccount) {
         if nodeHosts.count == Self.maxHosts { nodeHosts = [] }
         nodeHosts.insert(account.host)
         if let evict = account.evict.take() { effects.append { _ = evict } }
@@ -119,7 +119,7 @@ struct MemoryLedger {
 
     mutating func close(_ account: MemoryAccount) {
         guard !account.isClosed else { return }
-        if account.expressBytes > 0 { suspect(account) }
+        if account.expressBytes > 0 { markSuspect(account) }
         let heldResponses = account[.responses].bytes > 0
         for pool in MemoryPool.allCases { count(-account[pool].bytes, in: pool, for: account) }
         account.isClosed = true
@@ -127,7 +127,7 @@ struct MemoryLedger {
         if let evict = account.evict.take() { effects.append { _ = evict } }
         leaveQueue(account)
         admitQueued()
-        wakeReaders(isOwnerFree: heldResponses)
+        wakeResponseWaiters(allowsOvertaking: heldResponses)
     }
 
     // MARK: Counting
@@ -140,23 +140,23 @@ struct MemoryLedger {
         } else if counted == .requests {
             admitQueued()
         } else if counted == .responses {
-            wakeReaders(isOwnerFree: account[.responses].bytes == 0)
+            wakeResponseWaiters(allowsOvertaking: account[.responses].bytes == 0)
         }
     }
 
     /// Returns the pool against which the bytes count.
     @discardableResult
-    mutating func count(_ bytes: Int, in wanted: MemoryPool, for account: MemoryAccount)
+    mutating func count(_ bytes: Int, in requestedPool: MemoryPool, for account: MemoryAccount)
         -> MemoryPool
     {
         // X1: an unauthenticated connection takes nothing from the other pools; every charge passes this line.
-        let pool = account.isAuthenticated ? wanted : .unauthenticated
+        let pool = account.isAuthenticated ? requestedPool : .unauthenticated
         guard !account.isClosed, bytes != 0 else { return pool }
-        if pool != wanted { account[wanted].deferredBytes += bytes }
+        if pool != requestedPool { account[requestedPool].deferredBytes += bytes }
         var (state, holding) = (self[pool], account[pool])
         if holding.bytes == 0 {
             state.holders += 1
-            (holding.progressTime, holding.movedBytes) = (now, 0)
+            (holding.progressTime, holding.bytesSinceProgress) = (now, 0)
         }
         holding.bytes += bytes
         state.used += bytes
@@ -168,7 +168,7 @@ struct MemoryLedger {
         if bytes < 0 { recordProgress(-bytes, in: pool, for: account) }
         if pool == .requests, bytes < 0, account.expressBytes > 0 {
             // Completing a small request frees nothing in the express lane.
-            let freed = -bytes > Self.minShare ? -bytes : 0
+            let freed = -bytes > Self.minFairShareBytes ? -bytes : 0
             let left = min(max(0, account.expressBytes - freed), holding.bytes)
             expressBytes -= account.expressBytes - left
             account.expressBytes = left
@@ -180,11 +180,11 @@ struct MemoryLedger {
         // The only progress that an unauthenticated client can make is to authenticate.
         guard pool != .unauthenticated else { return }
         var holding = account[pool]
-        holding.movedBytes += bytes
+        holding.bytesSinceProgress += bytes
         // Announcing a request costs nothing, so a client must transfer a fraction of what it holds.
         let part = pool == .responses ? 0 : holding.bytes / MemoryBudget.minProgressDivisor
-        if holding.movedBytes >= min(holding.bytes, max(Self.progressBytes, part)) {
-            (holding.progressTime, holding.movedBytes) = (now, 0)
+        if holding.bytesSinceProgress >= min(holding.bytes, max(Self.progressBytes, part)) {
+            (holding.progressTime, holding.bytesSinceProgress) = (now, 0)
         }
         account[pool] = holding
     }
@@ -203,9 +203,10 @@ struct MemoryLedger {
         // A request that cannot queue is rejected at a higher level than others wait at, but does not overtake them.
         let level = onAvailable == nil ? limits[pool] / 4 * 3 : limits[pool] / 2
         let fits =
-            (queue.isEmpty || pool != .requests) && hasFreeSpace(for: bytes, in: pool, below: level)
+            (requestWaiters.isEmpty || pool != .requests)
+            && hasFreeSpace(for: bytes, in: pool, below: level)
         // The fair shares of all holders add up to a quarter of the pool.
-        let share = max(Self.minShare, limits[pool] / 4 / (self[pool].holders + 1))
+        let share = max(Self.minFairShareBytes, limits[pool] / 4 / (self[pool].holders + 1))
         let isDue =
             fits || account[pool].bytes + bytes <= share || !account.isAuthenticated
             || isExempt(account, in: pool)
@@ -229,9 +230,10 @@ struct MemoryLedger {
             self[pool].refusals += 1
         }
         if let onAvailable, !account.isClosed, case .none = account.admission {
-            lastNumber += 1
-            account.admission = .waiting(bytes: bytes, ticket: lastNumber, onAvailable: onAvailable)
-            queue.append((account, lastNumber))
+            lastSequenceNumber += 1
+            account.admission = .waiting(
+                bytes: bytes, ticket: lastSequenceNumber, onAvailable: onAvailable)
+            requestWaiters.append((account, lastSequenceNumber))
         }
         return false
     }
@@ -294,7 +296,7 @@ struct MemoryLedger {
     }
 
     private mutating func admitQueued() {
-        while let (account, ticket) = queue.first {
+        while let (account, ticket) = requestWaiters.first {
             if case .waiting(let bytes, ticket, let onAvailable) = account.admission {
                 guard hasFreeSpace(for: bytes, in: .requests, below: limits.requests / 2) else {
                     return
@@ -305,7 +307,7 @@ struct MemoryLedger {
                 account.admission = .granted
                 effects.append(onAvailable)
             }
-            queue.removeFirst()
+            requestWaiters.removeFirst()
         }
     }
 
@@ -350,7 +352,8 @@ struct MemoryLedger {
         self[pool].nextStallCheck = now + .milliseconds(100)
         let evictions = self[pool].evictions
         var stalled = accounts.values.filter { isStalled($0, in: pool) && !$0.hasPendingWrites }
-        for account in stalled where pool == .requests && account.expressBytes > Self.minShare {
+        for account in stalled
+        where pool == .requests && account.expressBytes > Self.minFairShareBytes {
             if isStalled(account, in: pool) { evict(account, from: pool) }
         }
         stalled.removeAll { !isStalled($0, in: pool) }
@@ -384,8 +387,10 @@ struct MemoryLedger {
             let factor: Double = pool == .responses && isStalled(account, in: pool) ? 1e9 : 1
             return (account: account, score: Double(account[pool].bytes) * weight * factor)
         }
-        return scores.sorted { ($0.score, $1.account.number) > ($1.score, $0.account.number) }
-            .map(\.account)
+        return scores.sorted {
+            ($0.score, $1.account.sequenceNumber) > ($1.score, $0.account.sequenceNumber)
+        }
+        .map(\.account)
     }
 
     mutating func evict(_ account: MemoryAccount, from pool: MemoryPool) {

@@ -22,14 +22,14 @@ package final class PortConnection: @unchecked Sendable {
     /// Whether the connection exceeds a limit, and is closed unless its first request comes from a node.
     package internal(set) var isOnProbation = false
     /// Notifies the listener that the connection belongs to a node.
-    var onNode: (() -> Void)?
+    var onNodeIdentified: (() -> Void)?
 
     private let detector: ProtocolDetector
     private let limits: PortLimits
     private let logger: Logger
     private var state = State.unrecognized
-    /// `requestMark` at the last check, and the number of consecutive checks without a request.
-    private var lastMark = 0
+    /// `requestSequence` at the last check, and the number of consecutive checks without a request.
+    private var lastRequestSequence = 0
     private var idleChecks = 0
 
     /// The number of idle checks per `maxIdleTime`.
@@ -70,7 +70,7 @@ package final class PortConnection: @unchecked Sendable {
     /// Marks the connection as a node's, which exempts it from the connection limits (X2).
     package func markAsNode() {
         isOnProbation = false
-        onNode.take()?()
+        onNodeIdentified.take()?()
     }
 
     /// Starts protocol detection on the next bytes that reach the end of the pipeline.
@@ -122,9 +122,9 @@ package final class PortConnection: @unchecked Sendable {
 
     private func checkForIdleness() {
         guard case .served(let connection) = state else { return }
-        let mark = connection.requestMark
-        if connection.isBusy || mark != lastMark {
-            lastMark = mark
+        let mark = connection.requestSequence
+        if connection.isBusy || mark != lastRequestSequence {
+            lastRequestSequence = mark
             idleChecks = 0
         } else {
             idleChecks += 1

@@ -35,7 +35,7 @@ package protocol ServedConnection: AnyObject {
     /// Whether a request is in flight.
     var isBusy: Bool { get }
     /// A value that changes with every new request.
-    var requestMark: Int { get }
+    var requestSequence: Int { get }
     /// Rejects new requests, waits for those in flight, then closes the connection.
     func shutDownGracefully()
     /// Asks the client to reconnect, if the protocol can do so without failing a request.

@@ -28,10 +28,10 @@ struct ReceiveBuffers: RecvByteBufferAllocator {
         self.account = account
     }
 
-    private var wantedBytes: Int { min(adaptive.nextBufferSize() ?? 0, size.maxBytes) }
+    private var nextReadBytes: Int { min(adaptive.nextBufferSize() ?? 0, size.maxBytes) }
 
     func buffer(allocator: ByteBufferAllocator) -> ByteBuffer {
-        var bytes = wantedBytes
+        var bytes = nextReadBytes
         // Input beyond the expected bytes may have to wait for memory, so read little of it.
         if let expected = size.expectedBytes, expected < bytes, account.isUnderPressure {
             while bytes > max(expected, ReadSize.small) { bytes /= 2 }
@@ -41,6 +41,6 @@ struct ReceiveBuffers: RecvByteBufferAllocator {
 
     mutating func record(actualReadBytes: Int) -> Bool {
         _ = adaptive.record(actualReadBytes: actualReadBytes)
-        return wantedBytes > ReadSize.small
+        return nextReadBytes > ReadSize.small
     }
 }

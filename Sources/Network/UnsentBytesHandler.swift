@@ -15,9 +15,9 @@ package final class UnsentBytesHandler: ChannelOutboundHandler {
     /// `false` for the connections of nodes.
     package var isCounting = true
     private let account: MemoryAccount
-    /// Bytes since the last flush, without those that `shares` count already.
+    /// Bytes since the last flush, without those that `reservations` count already.
     private var unflushedBytes = 0
-    private var shares: [MemoryBudget.Reservation] = []
+    private var reservations: [MemoryBudget.Reservation] = []
     /// Bytes that were flushed, and not yet reported as sent.
     private var unreportedBytes = 0
     private var writtenBytes = 0
@@ -28,9 +28,9 @@ package final class UnsentBytesHandler: ChannelOutboundHandler {
     }
 
     /// Retains a reservation that covers part of the next flush until those bytes are sent.
-    package func hold(_ share: MemoryBudget.Reservation) {
-        shares.append(share)
-        unflushedBytes -= share.byteCount
+    package func hold(_ reservation: MemoryBudget.Reservation) {
+        reservations.append(reservation)
+        unflushedBytes -= reservation.byteCount
     }
 
     package func write(
@@ -43,16 +43,16 @@ package final class UnsentBytesHandler: ChannelOutboundHandler {
     }
 
     package func flush(context: ChannelHandlerContext) {
-        let (bytes, held) = (max(0, unflushedBytes), shares)
-        (unflushedBytes, shares) = (0, [])
+        let (bytes, held) = (max(0, unflushedBytes), reservations)
+        (unflushedBytes, reservations) = (0, [])
         (unreportedBytes, writtenBytes) = (unreportedBytes + writtenBytes, 0)
         context.flush()
         guard isCounting, reportProgress(of: context.channel) > 0, bytes > 0 || !held.isEmpty
         else { return }
         // A buffer stays in memory until its last byte is sent, so the whole flush counts.
-        let share = account.forceReserve(response: bytes + Self.flushOverhead)
+        let reservation = account.forceReserve(response: bytes + Self.flushOverhead)
         let isSent = context.eventLoop.makePromise(of: Void.self)
-        isSent.futureResult.whenComplete { _ in withExtendedLifetime((share, held)) {} }
+        isSent.futureResult.whenComplete { _ in withExtendedLifetime((reservation, held)) {} }
         context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: isSent)
     }
 

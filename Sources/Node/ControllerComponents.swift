@@ -22,7 +22,7 @@ final class ControllerComponents: @unchecked Sendable {
     private static let balanceLimit = 500
     private static let logComparisonInterval = TimeAmount.milliseconds(250)
     /// How long a new active controller waits for brokers to connect before it probes them.
-    private static let silenceBeforeProbe = TimeAmount.milliseconds(300)
+    private static let initialProbeDelay = TimeAmount.milliseconds(300)
 
     let kafka: ControllerKafkaAPI
     private let eventLoop: any EventLoop
@@ -99,7 +99,7 @@ final class ControllerComponents: @unchecked Sendable {
         admin.limitRejections = metricsCollector.limitRejections
         metricsCollector.registry.registerElectionCounters()
         controller.onElections = { metricsCollector.registry.count($0) }
-        controller.onConfigs = { metricsCollector.update($0) }
+        controller.onConfigsChanged = { metricsCollector.update($0) }
         controller.onCommitted = { [weak kafka] in kafka?.publish($0) }
         controller.onLeaderChange = { [weak forwarder, weak kafka] in
             kafka?.leaderChanged()
@@ -107,7 +107,7 @@ final class ControllerComponents: @unchecked Sendable {
         }
         controller.onActive = { [failureDetector, monitor] in
             monitor.activeSince = SystemClock.unixMilliseconds
-            eventLoop.scheduleTask(in: Self.silenceBeforeProbe) {
+            eventLoop.scheduleTask(in: Self.initialProbeDelay) {
                 failureDetector.probeSilentBrokers()
             }
         }

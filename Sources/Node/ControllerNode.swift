@@ -31,7 +31,7 @@ package final class ControllerNode: Sendable {
 
     /// - Parameters:
     ///   - metrics: served at `/metrics` in addition to the node's own.
-    ///   - thresholds: the log levels of the process, which follow the cluster's configs.
+    ///   - logLevels: the log levels of the process, which follow the cluster's configs.
     package init(
         configuration: NodeConfiguration, metrics: MetricsRegistry = MetricsRegistry(),
         logLevels: LogThresholds? = nil, logger: Logger

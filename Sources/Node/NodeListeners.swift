@@ -42,7 +42,7 @@ struct NodeListeners: Sendable {
                     outerHandler: tls[address.name], handlers: handlers,
                     limits: PortLimits(configuration.forListener(address.name)),
                     memory: memory,
-                    admitsHost: { isExempt || security.usage.admitConnection(from: $0) },
+                    admitsHost: { isExempt || security.quotaManager.admitConnection(from: $0) },
                     group: group, logger: logger)
             } catch {
                 await stop(grace: .zero)

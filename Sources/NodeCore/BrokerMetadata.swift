@@ -8,13 +8,13 @@ import Synchronization
 ///
 /// Records arrive on the control loop; any thread may read the published image.
 package final class BrokerMetadata: QuorumListener, @unchecked Sendable {
-    // Sendable: everything but `published` is confined to the control loop.
+    // Sendable: everything but `publishedImage` is confined to the control loop.
 
     /// Receives each published image with the changes since the previous one.
     package typealias Subscriber = (_ image: MetadataImage, _ delta: MetadataDelta) -> Void
 
     let logger: Logger
-    private let published = Mutex(MetadataImage())
+    private let publishedImage = Mutex(MetadataImage())
     /// All applied records; ahead of the published image while catching up.
     var image = MetadataImage()
     /// The changes since the last publication.
@@ -37,7 +37,7 @@ package final class BrokerMetadata: QuorumListener, @unchecked Sendable {
     }
 
     /// The newest published image.
-    package var current: MetadataImage { published.withLock { $0 } }
+    package var current: MetadataImage { publishedImage.withLock { $0 } }
 
     /// The exclusive end of the published metadata.
     package var appliedOffset: Offset { current.nextOffset }
@@ -109,7 +109,7 @@ package final class BrokerMetadata: QuorumListener, @unchecked Sendable {
     func stoppedLeading(epoch: LeaderEpoch) {}
 
     private func publish() {
-        published.withLock { $0 = image }
+        publishedImage.withLock { $0 = image }
         if let subscriber {
             let changes = delta
             delta = MetadataDelta()

@@ -6,12 +6,12 @@ package import RPC
 package import SwiftProtobuf
 import Synchronization
 
-/// Connections to other brokers, one per `Use`, for calls forwarded to a partition leader or a coordinator.
+/// Connections to other brokers, one per `Purpose`, for calls forwarded to a partition leader or a coordinator.
 package final class BrokerPeers: Sendable {
     /// Marks a forwarded call, so that no broker forwards it again.
     package static let forwardedHeader = "millrace-forwarded"
 
-    package enum Use {
+    package enum Purpose {
         case calls
         /// Fetches block and have large responses, so other calls must not queue behind them.
         case fetches
@@ -23,7 +23,7 @@ package final class BrokerPeers: Sendable {
 
     private struct Key: Hashable {
         var broker: NodeID
-        var use: Use
+        var purpose: Purpose
     }
 
     private struct Peer {
@@ -46,21 +46,22 @@ package final class BrokerPeers: Sendable {
         self.logger = logger
     }
 
-    package func client(for broker: BrokerRegistration, _ use: Use = .calls) -> RPCClient {
-        client(for: broker.id, host: broker.host, port: broker.port, use)
+    package func client(for broker: BrokerRegistration, _ purpose: Purpose = .calls) -> RPCClient {
+        client(for: broker.id, host: broker.host, port: broker.port, purpose)
     }
 
     /// Returns the connection to any node, including a controller.
-    package func client(for node: NodeID, host: String, port: Int, _ use: Use = .calls) -> RPCClient
+    package func client(for node: NodeID, host: String, port: Int, _ purpose: Purpose = .calls)
+        -> RPCClient
     {
-        let key = Key(broker: node, use: use)
+        let key = Key(broker: node, purpose: purpose)
         let (client, old): (RPCClient, RPCClient?) = peers.withLock { peers in
             let known = peers[key]
             if let known, known.host == host, known.port == port {
                 return (known.client, nil)
             }
             let client = RPCClient(
-                host: host, port: port, eventLoop: eventLoop, limits: use.limits,
+                host: host, port: port, eventLoop: eventLoop, limits: purpose.limits,
                 credentials: credentials,
                 logger: logger)
             peers[key] = Peer(host: host, port: port, client: client)
@@ -75,7 +76,7 @@ package final class BrokerPeers: Sendable {
     /// - Parameter timeout: capped by the caller's deadline.
     package func forward<Response: Message, Output>(
         _ broker: BrokerRegistration, _ path: String, _ request: [ByteBuffer], timeout: Duration,
-        over use: Use = .calls, for call: ServiceCall<Output>,
+        over purpose: Purpose = .calls, for call: ServiceCall<Output>,
         _ read: @escaping @Sendable (Response) throws(Failure) -> Output
     ) {
         var timeout = timeout
@@ -85,7 +86,7 @@ package final class BrokerPeers: Sendable {
             timeout = min(timeout, max(.zero, remaining) + .seconds(1))
         }
         let trace = call.trace.map { [(TraceContext.header, $0)] } ?? []
-        let token = client(for: broker, use).unary(
+        let token = client(for: broker, purpose).unary(
             path, request,
             headers: [(Self.forwardedHeader, "1"), call.caller.principal.forwardingHeader] + trace,
             timeout: timeout
@@ -109,7 +110,7 @@ package final class BrokerPeers: Sendable {
     }
 }
 
-extension BrokerPeers.Use {
+extension BrokerPeers.Purpose {
     fileprivate var limits: RPCLimits {
         var limits = RPCLimits()
         switch self {

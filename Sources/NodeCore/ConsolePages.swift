@@ -5,7 +5,7 @@ import Records
 
 /// Serves the console's static files, which hold no data and so need no authentication.
 package enum ConsolePages {
-    static let folder = "/console/"
+    static let pathPrefix = "/console/"
 
     private static let redirectPaths = ["/", "/console"]
     private static let contentTypes: [Substring: String] = [
@@ -24,7 +24,7 @@ package enum ConsolePages {
 
     /// Whether the path belongs to the console or redirects to it.
     static func contains(_ path: String) -> Bool {
-        redirectPaths.contains(path) || path.hasPrefix(folder)
+        redirectPaths.contains(path) || path.hasPrefix(pathPrefix)
     }
 
     package static func register(in router: inout Router) {
@@ -33,7 +33,7 @@ package enum ConsolePages {
                 // A relative location also works behind a proxy that adds a path prefix.
                 call.respond(
                     page: ByteBuffer(), contentType: "text/plain", httpStatus: 302,
-                    headers: [("location", String(folder.dropFirst()))])
+                    headers: [("location", String(pathPrefix.dropFirst()))])
             }
         }
         var number = 0
@@ -46,7 +46,9 @@ package enum ConsolePages {
             let type =
                 name.split(separator: ".").last.flatMap { contentTypes[$0] }
                 ?? "application/octet-stream"
-            for path in name == "index.html" ? [folder, folder + name] : [folder + name] {
+            for path in name == "index.html"
+                ? [pathPrefix, pathPrefix + name] : [pathPrefix + name]
+            {
                 router.page(path) {
                     $0.respond(page: page, contentType: type, tag: tag, headers: headers)
                 }

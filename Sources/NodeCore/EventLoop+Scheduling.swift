@@ -3,7 +3,7 @@ import NIOPosix
 
 extension EventLoop {
     /// Runs `body` immediately if called on this loop, and otherwise submits it, preserving the caller's order.
-    package func runNow(_ body: @escaping @Sendable () -> Void) {
+    package func executeInlineOrEnqueue(_ body: @escaping @Sendable () -> Void) {
         if inEventLoop {
             body()
         } else {
@@ -26,23 +26,23 @@ extension EventLoop {
 /// `@unchecked Sendable`: each thread has its own.
 private final class TimeSlice: @unchecked Sendable {
     private static let length = TimeAmount.milliseconds(2)
-    private static let pause = TimeAmount.microseconds(100)
-    private static let ofThread = ThreadSpecificVariable<TimeSlice>()
+    private static let pauseLength = TimeAmount.microseconds(100)
+    private static let threadLocal = ThreadSpecificVariable<TimeSlice>()
 
     private var used = TimeAmount.zero
     private var resumeAt = NIODeadline.distantPast
 
     static var current: TimeSlice {
-        if let slice = ofThread.currentValue { return slice }
+        if let slice = threadLocal.currentValue { return slice }
         let slice = TimeSlice()
-        ofThread.currentValue = slice
+        threadLocal.currentValue = slice
         return slice
     }
 
     func run(_ step: @escaping @Sendable () -> Void, on loop: any EventLoop) {
         let start = loop.now
         // The pause starts only now, after the tasks that the last step has submitted.
-        if used >= Self.length { (used, resumeAt) = (.zero, start + Self.pause) }
+        if used >= Self.length { (used, resumeAt) = (.zero, start + Self.pauseLength) }
         guard start >= resumeAt else {
             loop.scheduleTask(deadline: resumeAt) { self.run(step, on: loop) }
             return

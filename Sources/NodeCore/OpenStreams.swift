@@ -4,7 +4,7 @@ import Synchronization
 /// Tracks long-lived streams, so that a broker can end them when it shuts down.
 package final class OpenStreams: Sendable {
     private struct State {
-        var ends: [ObjectIdentifier: @Sendable (Failure) -> Void] = [:]
+        var endCallbacks: [ObjectIdentifier: @Sendable (Failure) -> Void] = [:]
         /// Set once all streams have been ended.
         var reason: Failure?
     }
@@ -16,7 +16,7 @@ package final class OpenStreams: Sendable {
     package func add(_ stream: AnyObject, end: @escaping @Sendable (Failure) -> Void) {
         let id = ObjectIdentifier(stream)
         let reason = state.withLock { state in
-            if state.reason == nil { state.ends[id] = end }
+            if state.reason == nil { state.endCallbacks[id] = end }
             return state.reason
         }
         if let reason { end(reason) }
@@ -24,17 +24,17 @@ package final class OpenStreams: Sendable {
 
     package func remove(_ stream: AnyObject) {
         let id = ObjectIdentifier(stream)
-        state.withLock { _ = $0.ends.removeValue(forKey: id) }
+        state.withLock { _ = $0.endCallbacks.removeValue(forKey: id) }
     }
 
     /// Ends all current and future streams.
     package func end(because reason: Failure) {
-        let ends = state.withLock { state in
-            defer { state.ends = [:] }
+        let endCallbacks = state.withLock { state in
+            defer { state.endCallbacks = [:] }
             state.reason = reason
-            return Array(state.ends.values)
+            return Array(state.endCallbacks.values)
         }
-        for end in ends { end(reason) }
+        for end in endCallbacks { end(reason) }
     }
 
     package init() {}

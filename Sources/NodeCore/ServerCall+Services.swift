@@ -47,7 +47,7 @@ extension ServerCall {
 extension Router {
     /// Registers `handler` for `path`; an error that it throws fails the call.
     package mutating func serve(
-        _ path: String, streaming: Bool = false, maxRequestBytes: Int = Router.smallRequest,
+        _ path: String, streaming: Bool = false, maxRequestBytes: Int = Router.smallRequestBytes,
         _ handler: @escaping @Sendable (ServerCall) throws(Failure) -> Void
     ) {
         register(path, streaming: streaming, maxRequestBytes: maxRequestBytes) { call in

@@ -69,7 +69,7 @@ private final class Batches<Part: Sendable>: @unchecked Sendable {
             results += repeatElement(.failure(failure), count: count - results.count)
             return call.succeed(results)
         }
-        let batch: ServiceCall<[Result<Part, Failure>]> = call.step { self.record($0) }
+        let batch: ServiceCall<[Result<Part, Failure>]> = call.chainedCall { self.record($0) }
         batch.startParts(results.count..<min(count, results.count + batchSize), begin)
     }
 
@@ -90,18 +90,18 @@ private final class Batches<Part: Sendable>: @unchecked Sendable {
 package final class ResultCollector<Response: Sendable> {
     private let call: ServiceCall<[Result<Response, Failure>]>
     private var responses: [Result<Response, Failure>?]
-    private var missing: Int
+    private var pendingCount: Int
 
     package init(count: Int, for call: ServiceCall<[Result<Response, Failure>]>) {
         self.call = call
         responses = Array(repeating: nil, count: count)
-        missing = count
+        pendingCount = count
         if count == 0 { call.succeed([]) }
     }
 
     package func record(_ response: Result<Response, Failure>, at index: Int) {
         responses[index] = response
-        missing -= 1
-        if missing == 0 { call.succeed(responses.compactMap(\.self)) }
+        pendingCount -= 1
+        if pendingCount == 0 { call.succeed(responses.compactMap(\.self)) }
     }
 }

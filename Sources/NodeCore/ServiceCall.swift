@@ -100,7 +100,7 @@ extension Duration {
 /// Child calls; cancelling a call cancels its most recent child.
 extension ServiceCall {
     /// Returns a child call whose `completion` runs on the caller's event loop.
-    package func part<Part>(
+    package func childCall<Part>(
         as caller: Caller? = nil, mayBeForwarded: Bool? = nil,
         _ completion: @escaping (Result<Part, Failure>) -> Void
     ) -> ServiceCall<Part> {
@@ -114,8 +114,10 @@ extension ServiceCall {
     }
 
     /// Returns a child call whose failure, or an error thrown by `next`, fails this call.
-    package func step<Part>(_ next: @escaping (Part) throws(Failure) -> Void) -> ServiceCall<Part> {
-        part { [self] result in
+    package func chainedCall<Part>(_ next: @escaping (Part) throws(Failure) -> Void) -> ServiceCall<
+        Part
+    > {
+        childCall { [self] result in
             do throws(Failure) {
                 try next(try result.get())
             } catch {
@@ -130,7 +132,7 @@ extension ServiceCall {
             Part
         >
     {
-        step { [self] part throws(Failure) in succeed(try convert(part)) }
+        chainedCall { [self] part throws(Failure) in succeed(try convert(part)) }
     }
 
     /// Runs one child call per source, and responds with all their items or the first failure.
@@ -152,17 +154,18 @@ extension ServiceCall {
 extension ServiceCall {
     /// Creates a forwardable call from a component of this broker.
     package convenience init(
-        node part: AnyObject, on eventLoop: any EventLoop,
+        node component: AnyObject, on eventLoop: any EventLoop,
         _ completion: @escaping (Result<Response, Failure>) -> Void
     ) {
-        self.init(from: .node(part), on: eventLoop, mayBeForwarded: true, completion: completion)
+        self.init(
+            from: .node(component), on: eventLoop, mayBeForwarded: true, completion: completion)
     }
 }
 
 extension Caller {
     /// The identity of a component of this broker that calls a service.
-    package static func node(_ part: AnyObject) -> Caller {
-        Caller(address: "this broker", listener: "", connection: ObjectIdentifier(part))
+    package static func node(_ component: AnyObject) -> Caller {
+        Caller(address: "this broker", listener: "", connection: ObjectIdentifier(component))
             .authenticated(as: .node, by: .node)
     }
 }

@@ -65,7 +65,7 @@ extension QuorumDescription.Leading {
         if voters.count.isMultiple(of: 2) {
             problems.append(
                 HealthFinding(
-                    "the quorum has an even number of voters (\(voters.map(\.id).listed)), and tolerates no "
+                    "the quorum has an even number of voters (\(voters.map(\.id).commaSeparated)), and tolerates no "
                         + "more failures than with one fewer; add one with `millrace quorum add-voter`, or "
                         + "remove one with `millrace quorum remove-voter`"))
         }

@@ -36,7 +36,7 @@ package enum QuorumError: Error, Hashable, Sendable {
 
 extension QuorumError: CustomStringConvertible {
     /// The recovery advice for a controller that lost records that it may have acknowledged.
-    private static let replacement =
+    private static let recoveryAdvice =
         "a controller refetches its metadata from the leader of the others, if "
         + "controller.quorum.bootstrap.servers lists them; if there are no others, restore a backup "
         + "(see Deploy/disaster-recovery.md)"
@@ -54,15 +54,15 @@ extension QuorumError: CustomStringConvertible {
             "\(path) is corrupt (\(reason)), so this node's earlier votes are unknown; restore the "
                 + "file, or replace this controller's disk and reformat it"
         case .corruptLog(let path, let offset):
-            "the metadata log in \(path) is corrupt at offset \(offset); " + Self.replacement
+            "the metadata log in \(path) is corrupt at offset \(offset); " + Self.recoveryAdvice
         case .corruptSnapshot(let path, let reason):
-            "\(path) is corrupt (\(reason)); " + Self.replacement
+            "\(path) is corrupt (\(reason)); " + Self.recoveryAdvice
         case .missingSnapshot(let folder, let start) where start == 0:
             "the metadata log in \(folder) is missing, but this controller took part in elections; "
-                + Self.replacement
+                + Self.recoveryAdvice
         case .missingSnapshot(let folder, let start):
             "the metadata log in \(folder) starts at offset \(start), and no snapshot covers the "
-                + "earlier records; " + Self.replacement
+                + "earlier records; " + Self.recoveryAdvice
         case .unreadable(let path, let reason):
             "\(path) can't be read as metadata: \(reason)"
         case .invalidOptions(let reason): reason

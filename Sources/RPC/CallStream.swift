@@ -57,7 +57,7 @@ protocol CallTransport: AnyObject {
     var calls: [ServerCall] { get }
     var isBusy: Bool { get }
     /// A value that changes with every new call.
-    var callMark: Int { get }
+    var callSequence: Int { get }
 
     /// Closes the connection after `limit` without input; `nil` restores the default.
     func limitSilence(to limit: Duration?)
@@ -69,7 +69,7 @@ protocol CallTransport: AnyObject {
 extension HTTP2Connection: CallTransport {
     var calls: [ServerCall] { streams.compactMap { $0.delegate as? ServerCall } }
     var isBusy: Bool { !streams.isEmpty }
-    var callMark: Int { Int(newestStreamID) }
+    var callSequence: Int { Int(newestStreamID) }
 
     func limitSilence(to limit: Duration?) { silenceLimit = limit }
 }

@@ -5,7 +5,7 @@ import NIOCore
 enum MessageFraming {
     static let prefixBytes = 5
     /// The most memory allocated for a message before it arrives, since its announced length is untrusted.
-    private static let firstReservation = 1 << 20
+    private static let maxInitialCapacity = 1 << 20
 
     /// The prefix of a message of `count` bytes, in memory order.
     static func prefix(count: Int) -> UInt64 {
@@ -74,7 +74,7 @@ enum MessageFraming {
             guard admit(length) else { throw .noMemory }
             missing = length
             if length > 0 {
-                message.reserveCapacity(min(length, MessageFraming.firstReservation))
+                message.reserveCapacity(min(length, MessageFraming.maxInitialCapacity))
             }
         }
     }

@@ -19,7 +19,7 @@ package struct RPCLimits: Sendable, Hashable {
     /// Bytes of complete requests that a server holds for one connection before it withholds the window.
     package var maxBufferedRequestBytes = 128 << 20
     /// A server fails a request of which less than a kilobyte has arrived in this time.
-    package var maxRequestPause: Duration = .seconds(30)
+    package var requestStallTimeout: Duration = .seconds(30)
     /// Calls that may wait for a client's connection.
     package var maxWaitingCalls = 10_000
     /// How long a call waits at the peer's stream limit before the client opens a new connection.

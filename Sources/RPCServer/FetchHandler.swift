@@ -22,7 +22,7 @@ struct FetchHandler: Sendable {
             let wire = try call.decode(WireFetchRequest.self)
             let request = FetchRecordsRequest(wire)
             let replica = try partitions.replica(for: request, of: call.caller)
-            let maxBytes = partitions.fetchBytes(wanted: request.maxBytes)
+            let maxBytes = partitions.maxResponseBytes(requested: request.maxBytes)
             let connection = call.connectionID
             FetchStream(
                 request, from: replica, maxBytes: maxBytes, call: call,
@@ -59,7 +59,7 @@ struct FetchHandler: Sendable {
     ) {
         // A forwarded fetch does not report its wait time, so assume the maximum.
         call.idleTime = outcome.idleTime ?? request.maxWait
-        let maxBytes = partitions.fetchBytes(wanted: request.maxBytes)
+        let maxBytes = partitions.maxResponseBytes(requested: request.maxBytes)
         let ticket = readable(for: call, maxBytes: maxBytes).convert(
             outcome, from: request.offset, for: call.connectionID, on: call.eventLoop
         ) { result in

@@ -66,7 +66,7 @@ final class FetchStream: @unchecked Sendable {
     private func fetch() {
         guard case .idle = phase, call.isWritable else { return }
         let completion = { @Sendable [self] (result: Result<FetchOutcome, Failure>) in
-            callLoop.runNow { self.fetched(result) }
+            callLoop.executeInlineOrEnqueue { self.handleFetchResult(result) }
         }
         let fetch = PendingFetch(
             request, from: replica, maxBytes: maxBytes, waitsForever: hasResponded,
@@ -74,7 +74,7 @@ final class FetchStream: @unchecked Sendable {
         phase = .fetching(fetch)
         let checksRedirect = callLoop.now >= nextRedirectCheck
         if checksRedirect { nextRedirectCheck = callLoop.now + Self.redirectCheckInterval }
-        replica.eventLoop.runNow { [request, redirection] in
+        replica.eventLoop.executeInlineOrEnqueue { [request, redirection] in
             if checksRedirect, let outcome = redirection(request) {
                 completion(.success(outcome))
             } else {
@@ -83,7 +83,7 @@ final class FetchStream: @unchecked Sendable {
         }
     }
 
-    private func fetched(_ result: Result<FetchOutcome, Failure>) {
+    private func handleFetchResult(_ result: Result<FetchOutcome, Failure>) {
         guard case .fetching = phase else { return }
         do throws(Failure) {
             let outcome = try result.get()
@@ -93,13 +93,13 @@ final class FetchStream: @unchecked Sendable {
             phase = .converting(
                 readable.convert(
                     outcome, from: request.offset, for: call.connectionID, on: callLoop
-                ) { self.converted($0, from: outcome) })
+                ) { self.handleConversionResult($0, from: outcome) })
         } catch {
             fail(error)
         }
     }
 
-    private func converted(
+    private func handleConversionResult(
         _ result: Result<ReadableFetch.Response, Failure>, from outcome: FetchOutcome
     ) {
         guard case .converting = phase else { return }
@@ -131,7 +131,7 @@ final class FetchStream: @unchecked Sendable {
     private func close() {
         switch phase {
         case .idle, .closed: break
-        case .fetching(let fetch): replica.eventLoop.runNow { fetch.cancel() }
+        case .fetching(let fetch): replica.eventLoop.executeInlineOrEnqueue { fetch.cancel() }
         case .converting(let ticket): ticket.cancel()
         }
         phase = .closed

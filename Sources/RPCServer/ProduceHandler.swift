@@ -32,10 +32,10 @@ struct ProduceHandler: Sendable {
         let encoding = call.encoding
         let image = partitions.metadata.current
         let ticket = partitions.replicas.environment.workers.perform(
-            for: call.connectionID, maxBytes: ReadableRecords.memory(forRequestOf: bytes),
+            for: call.connectionID, maxBytes: ReadableRecords.peakMemory(forRequestOf: bytes),
             on: call.eventLoop
         ) { [partitioner, partitions, caller = call.caller] in
-            Result { () throws(Failure) -> (ProduceRequestView, [ReadableRecords.Group]) in
+            Result { () throws(Failure) -> (ProduceRequestView, [ReadableRecords.PartitionBatch]) in
                 var request =
                     switch encoding {
                     case .json: try ProduceRequestView(json: bytes)
@@ -88,7 +88,8 @@ struct ProduceHandler: Sendable {
 
     /// Appends the readable form: one batch per partition, forwarded if necessary.
     private func append(
-        _ groups: [ReadableRecords.Group], of request: ProduceRequestView, for call: ServerCall
+        _ groups: [ReadableRecords.PartitionBatch], of request: ProduceRequestView,
+        for call: ServerCall
     ) throws(Failure) {
         let options = try request.appendOptions()
         partitions.performAll(
@@ -104,7 +105,7 @@ struct ProduceHandler: Sendable {
 
     /// - Throws: the first error, if no partition was written.
     private static func response(
-        _ outcomes: [Result<ProduceOutcome, Failure>], to groups: [ReadableRecords.Group],
+        _ outcomes: [Result<ProduceOutcome, Failure>], to groups: [ReadableRecords.PartitionBatch],
         acks: Acknowledgement
     ) throws(Failure) -> WireProduceResponse {
         var firstError: Failure?

@@ -33,7 +33,7 @@ extension ProduceRequestView {
         _ name: String, _ reader: inout JSONReader
     ) throws(Failure) {
         switch name {
-        case "topic": topic = Self.name(try reader.string("topic"))
+        case "topic": topic = Self.decodeName(try reader.string("topic"))
         case "partition": partition = try reader.integer("partition")
         case "acks": acks = Acknowledgement(try Self.acks(&reader))
         case "timeoutMs": timeoutMilliseconds = try reader.integer("timeoutMs")
@@ -52,7 +52,7 @@ extension ProduceRequestView {
             records = []
             var count = 0
             try reader.readArray { reader throws(Failure) in
-                try Self.count(&count)
+                try Self.countRecordOrHeader(&count)
                 records.append(try Self.record(&reader, number: records.count, &count))
             }
         default: try reader.skipValue()
@@ -70,7 +70,7 @@ extension ProduceRequestView {
             throw Failure(
                 .invalidRequest, "`acks` must be ACKS_ALL, ACKS_LEADER or ACKS_NONE, not \(number)")
         }
-        let name = Self.name(try reader.string("acks"))
+        let name = Self.decodeName(try reader.string("acks"))
         guard let acks = names.first(where: { $0.0 == name }) else {
             throw Failure(
                 .invalidRequest,
@@ -98,7 +98,7 @@ extension ProduceRequestView {
                         #"an array such as [{"name": "trace", "value": {"text": "7"}}]"#)
                 }
                 try reader.readArray { reader throws(Failure) in
-                    try Self.count(&count)
+                    try Self.countRecordOrHeader(&count)
                     let path = "records[\(number)].headers[\(record.headers.count)]"
                     record.headers.append(try header(&reader, path))
                 }

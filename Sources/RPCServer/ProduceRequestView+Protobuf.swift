@@ -11,7 +11,7 @@ extension ProduceRequestView {
         while let field = reader.nextField() {
             if field.number == 5 {
                 guard case .bytes(let record) = field.value else { throw Self.malformed }
-                try Self.count(&count)
+                try Self.countRecordOrHeader(&count)
                 records.append(try Self.record(record, &count))
             } else {
                 guard decodeField(field.number, field.value) else { throw Self.malformed }
@@ -34,7 +34,7 @@ extension ProduceRequestView {
             case (1, .bytes(let bytes)): record.key = try payload(bytes)
             case (2, .bytes(let bytes)): record.value = try payload(bytes)
             case (3, .bytes(let bytes)):
-                try Self.count(&count)
+                try Self.countRecordOrHeader(&count)
                 record.headers.append(try header(bytes))
             case (4, .varint(let value)): record.timestamp = Int64(bitPattern: value)
             default: break

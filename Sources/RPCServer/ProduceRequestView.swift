@@ -54,7 +54,7 @@ struct ProduceRequestView: Sendable {
         switch (number, value) {
         case (1, .bytes(let bytes)):
             guard bytes.isUTF8 else { return false }
-            topic = Self.name(bytes)
+            topic = Self.decodeName(bytes)
         case (2, .varint(let value)):
             partition = Int32(truncatingIfNeeded: value)
         case (3, .varint(let value)):
@@ -100,7 +100,7 @@ struct ProduceRequestView: Sendable {
     }
 
     /// Decodes a name, truncating an overlong one to a length that is still invalid but cheap to look up (X3).
-    static func name(_ bytes: ByteBuffer) -> String {
+    static func decodeName(_ bytes: ByteBuffer) -> String {
         bytes.getString(at: bytes.readerIndex, length: min(bytes.readableBytes, 256)) ?? ""
     }
 
@@ -117,7 +117,7 @@ struct ProduceRequestView: Sendable {
     }
 
     /// Counts one more record or header (X3: decoded lists are bounded).
-    static func count(_ count: inout Int) throws(Failure) {
+    static func countRecordOrHeader(_ count: inout Int) throws(Failure) {
         count += 1
         guard count <= maxRecords else {
             throw Failure(

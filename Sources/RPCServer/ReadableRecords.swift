@@ -10,7 +10,7 @@ import Synchronization
 /// Converts between record batches and the readable form, in which each record is a protobuf or JSON message.
 enum ReadableRecords {
     /// A request's records for one partition, as a batch.
-    struct Group: Sendable {
+    struct PartitionBatch: Sendable {
         var partition: Int32
         var batch: ByteBuffer
         var count: Int
@@ -22,7 +22,7 @@ enum ReadableRecords {
     static let maxBytes = 8 << 20
 
     /// Returns the peak memory for batching a request, allowing for buffers that double and for per-record overhead.
-    static func memory(forRequestOf bytes: ByteBuffer) -> Int {
+    static func peakMemory(forRequestOf bytes: ByteBuffer) -> Int {
         let recordCount = min(ProduceRequestView.maxRecords, bytes.readableBytes / 2)
         return bytes.readableBytes * 4 + recordCount * 200
     }
@@ -30,7 +30,7 @@ enum ReadableRecords {
     /// Returns one batch per partition, in partition order; throws if the topic is unknown or there are no records.
     static func batches(
         of request: ProduceRequestView, image: MetadataImage, partitioner: StickyPartitioner
-    ) throws(Failure) -> [Group] {
+    ) throws(Failure) -> [PartitionBatch] {
         guard !request.records.isEmpty else {
             throw Failure(
                 .invalidRequest,
@@ -57,7 +57,7 @@ enum ReadableRecords {
         return builders.sorted { $0.key < $1.key }.map { partition, builder in
             var builder = builder
             let count = builder.recordCount
-            return Group(partition: partition, batch: builder.finish(), count: count)
+            return PartitionBatch(partition: partition, batch: builder.finish(), count: count)
         }
     }
 

@@ -44,7 +44,7 @@ extension Router {
 /// The audit log entries of a gRPC or JSON method that makes a change.
 struct AuditedMethod: Sendable {
     /// A larger request that changed nothing is not decoded, because it may have been rejected for its cost (X3).
-    private static let maxRefusedBytes = 4 << 10
+    private static let maxRejectedRequestBytes = 4 << 10
 
     private let decodeAndRecord:
         @Sendable (ByteBuffer, ByteBuffer, PayloadEncoding, ChangeAudit) -> Void
@@ -54,7 +54,8 @@ struct AuditedMethod: Sendable {
         _ request: ByteBuffer, _ response: ByteBuffer, _ encoding: PayloadEncoding,
         in audit: ChangeAudit
     ) {
-        guard request.readableBytes <= Self.maxRefusedBytes || audit.mayBeChange else {
+        guard request.readableBytes <= Self.maxRejectedRequestBytes || audit.mayHaveChangedState
+        else {
             return audit.record("")
         }
         decodeAndRecord(request, response, encoding, audit)
@@ -73,12 +74,16 @@ struct AuditedMethod: Sendable {
                 ChangeAudit.topic(request.name),
                 ([shape.auditText] + configs).joined(separator: " "))
         },
-        "Admin/DeleteTopic": whole(WireDeleteTopicRequest.self) { ChangeAudit.topic($0.name) },
-        "Admin/CreatePartitions": whole(WireCreatePartitionsRequest.self) {
+        "Admin/DeleteTopic": loggingWholeRequest(WireDeleteTopicRequest.self) {
+            ChangeAudit.topic($0.name)
+        },
+        "Admin/CreatePartitions": loggingWholeRequest(WireCreatePartitionsRequest.self) {
             $0.validateOnly ? nil : ChangeAudit.topic($0.name)
         },
-        "Admin/DeleteRecords": whole(WireDeleteRecordsRequest.self) { ChangeAudit.topic($0.topic) },
-        "Admin/RestoreTopic": whole(WireRestoreTopicRequest.self) {
+        "Admin/DeleteRecords": loggingWholeRequest(WireDeleteRecordsRequest.self) {
+            ChangeAudit.topic($0.topic)
+        },
+        "Admin/RestoreTopic": loggingWholeRequest(WireRestoreTopicRequest.self) {
             $0.validateOnly ? nil : ChangeAudit.topic($0.name.isEmpty ? $0.topicID : $0.name)
         },
         "Admin/AlterConfigs": AuditedMethod { (request: WireAlterConfigsRequest, audit) in
@@ -137,15 +142,21 @@ struct AuditedMethod: Sendable {
     ]
 
     private static let cluster: [String: AuditedMethod] = [
-        "Admin/UseStrayLog": whole(WireUseStrayLogRequest.self) { _ in "cluster" },
-        "Admin/DeleteStrayLogs": whole(WireDeleteStrayLogsRequest.self) { _ in "cluster" },
-        "Admin/UnregisterBroker": whole(WireUnregisterBrokerRequest.self) { "broker:\($0.id)" },
-        "Admin/UpdateFeatures": whole(WireUpdateFeaturesRequest.self) {
+        "Admin/UseStrayLog": loggingWholeRequest(WireUseStrayLogRequest.self) { _ in "cluster" },
+        "Admin/DeleteStrayLogs": loggingWholeRequest(WireDeleteStrayLogsRequest.self) { _ in
+            "cluster"
+        },
+        "Admin/UnregisterBroker": loggingWholeRequest(WireUnregisterBrokerRequest.self) {
+            "broker:\($0.id)"
+        },
+        "Admin/UpdateFeatures": loggingWholeRequest(WireUpdateFeaturesRequest.self) {
             $0.validateOnly ? nil : "cluster"
         },
-        "Quorum/AddVoter": whole(WireAddVoterRequest.self) { "voter:\($0.id)" },
-        "Quorum/RemoveVoter": whole(WireRemoveVoterRequest.self) { "voter:\($0.id)" },
-        "Quorum/TransferLeadership": whole(WireTransferLeadershipRequest.self) { _ in "cluster" },
+        "Quorum/AddVoter": loggingWholeRequest(WireAddVoterRequest.self) { "voter:\($0.id)" },
+        "Quorum/RemoveVoter": loggingWholeRequest(WireRemoveVoterRequest.self) { "voter:\($0.id)" },
+        "Quorum/TransferLeadership": loggingWholeRequest(WireTransferLeadershipRequest.self) { _ in
+            "cluster"
+        },
         "Access/AlterAccess": AuditedMethod { (request: WireAlterAccessRequest, audit) in
             for wire in request.changes where !request.validateOnly {
                 // The description omits salts and keys.
@@ -156,26 +167,34 @@ struct AuditedMethod: Sendable {
     ]
 
     private static let groups: [String: AuditedMethod] = [
-        "Groups/DeleteGroup": whole(WireDeleteGroupRequest.self) { ChangeAudit.group($0.group) },
+        "Groups/DeleteGroup": loggingWholeRequest(WireDeleteGroupRequest.self) {
+            ChangeAudit.group($0.group)
+        },
         "Groups/DeleteOffsets": AuditedMethod(results: {
             (request: WireDeleteOffsetsRequest, response: WireDeleteOffsetsResponse, audit) in
             audit.record(
                 ChangeAudit.group(request.group), request.auditText,
                 errors: response.results.map { ErrorCode(inResponse: $0.error) })
         }),
-        "Queues/Configure": whole(WireConfigureQueueRequest.self) { ChangeAudit.group($0.group) },
-        "Queues/Redeliver": whole(WireRedeliverRequest.self) { ChangeAudit.group($0.group) },
-        "Queues/AlterOffsets": whole(WireAlterQueueOffsetsRequest.self) {
+        "Queues/Configure": loggingWholeRequest(WireConfigureQueueRequest.self) {
             ChangeAudit.group($0.group)
         },
-        "Queues/DeleteOffsets": whole(WireDeleteQueueOffsetsRequest.self) {
+        "Queues/Redeliver": loggingWholeRequest(WireRedeliverRequest.self) {
             ChangeAudit.group($0.group)
         },
-        "Queues/Delete": whole(WireDeleteQueueRequest.self) { ChangeAudit.group($0.group) },
-        "Transactions/Abort": whole(WireAbortTransactionRequest.self) {
+        "Queues/AlterOffsets": loggingWholeRequest(WireAlterQueueOffsetsRequest.self) {
+            ChangeAudit.group($0.group)
+        },
+        "Queues/DeleteOffsets": loggingWholeRequest(WireDeleteQueueOffsetsRequest.self) {
+            ChangeAudit.group($0.group)
+        },
+        "Queues/Delete": loggingWholeRequest(WireDeleteQueueRequest.self) {
+            ChangeAudit.group($0.group)
+        },
+        "Transactions/Abort": loggingWholeRequest(WireAbortTransactionRequest.self) {
             AccessResource.transactionalID($0.transactionalID).auditName
         },
-        "Transactions/AbortInPartition": whole(WireAbortInPartitionRequest.self) {
+        "Transactions/AbortInPartition": loggingWholeRequest(WireAbortInPartitionRequest.self) {
             ChangeAudit.topic($0.topic)
         },
     ]
@@ -203,7 +222,7 @@ struct AuditedMethod: Sendable {
     }
 
     /// Logs the whole request, which must hold no secret, unless `resource` returns `nil`.
-    private static func whole<Request: Message>(
+    private static func loggingWholeRequest<Request: Message>(
         _ type: Request.Type, resource: @escaping @Sendable (Request) -> String?
     ) -> AuditedMethod {
         AuditedMethod { (request: Request, audit) in

@@ -16,7 +16,8 @@ extension Router {
                 request, to: path, timeout: .seconds(5), for: context.caller)
             for (index, node) in response.nodes.enumerated() {
                 guard
-                    let broker = metadata.current.brokers[NodeID(node.id)]?.seen(by: context.caller)
+                    let broker = metadata.current.brokers[NodeID(node.id)]?.advertised(
+                        to: context.caller)
                 else { continue }
                 response.nodes[index].host = broker.host
                 response.nodes[index].port = Int32(clamping: broker.port)
@@ -26,7 +27,9 @@ extension Router {
         intercept { _, _, handler in
             { call in
                 call.locateLeader = { leader in
-                    guard let broker = metadata.current.brokers[leader.id]?.seen(by: call.caller)
+                    guard
+                        let broker = metadata.current.brokers[leader.id]?.advertised(
+                            to: call.caller)
                     else { return nil }
                     var leader = leader
                     (leader.host, leader.port) = (broker.host, broker.port)

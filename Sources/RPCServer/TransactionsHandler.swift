@@ -64,7 +64,7 @@ struct TransactionsHandler: Sendable {
         ) { request, caller throws(Failure) in
             try transactions.authorize(.write(id: id(request)), of: caller)
             return id(request)
-        } here: { request, _, call throws(Failure) in
+        } ifLocal: { request, _, call throws(Failure) in
             try here(request, call)
         }.register(in: &router)
     }
@@ -106,7 +106,7 @@ struct TransactionsHandler: Sendable {
                     id: request.producer.transactionalID, group: request.commit.group,
                     topics: request.commit.offsets.map(\.topic)), of: caller)
             return request.commit.group
-        } here: { request, _, call throws(Failure) in
+        } ifLocal: { request, _, call throws(Failure) in
             try commit(request, call)
         }.register(in: &router)
     }
@@ -177,7 +177,7 @@ struct TransactionsHandler: Sendable {
                 AbortTransactionRequest(
                     partition: PartitionName(topic: request.topic, partition: request.partition),
                     target: .hanging(start: Offset(request.transactionStart))),
-                done.part(as: .node(transactions)) { done.complete($0) })
+                done.childCall(as: .node(transactions)) { done.complete($0) })
         }
     }
 

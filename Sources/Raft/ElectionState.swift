@@ -30,7 +30,7 @@ package struct ElectionState: Hashable, Sendable {
     /// Returns the state of a replica whose vote in `epoch` is unknown, and therefore counts as cast.
     ///
     /// The vote is recorded for an id that no candidate has.
-    package static func voteSpent(
+    package static func withUnknownVote(
         in epoch: LeaderEpoch, integrity: VoterIntegrity = .known
     ) -> ElectionState {
         ElectionState(epoch: epoch, votedFor: ReplicaKey(id: NodeID(-1)), integrity: integrity)
@@ -45,7 +45,7 @@ package struct ElectionState: Hashable, Sendable {
     package static let maxEpochJump: Int32 = 1 << 20
 
     /// Whether a voter in this state may enter `epoch`; a voter in epoch 0 accepts any jump.
-    func canReach(_ epoch: LeaderEpoch) -> Bool {
+    func canEnterEpoch(_ epoch: LeaderEpoch) -> Bool {
         guard epoch <= Self.maxEpoch else { return false }
         return self.epoch <= 0 || epoch.rawValue <= self.epoch.rawValue
             || epoch.rawValue - self.epoch.rawValue <= Self.maxEpochJump

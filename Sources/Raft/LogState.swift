@@ -112,7 +112,7 @@ package struct LogState: Hashable, Sendable {
     }
 
     /// Whether the snapshot's last record is or was in this log, so that the snapshot is a prefix of it.
-    func holds(_ id: SnapshotID) -> Bool {
+    func containsEnd(of id: SnapshotID) -> Bool {
         guard id.endOffset >= startOffset, id.endOffset <= endOffset else { return false }
         return id.endOffset == 0 || epoch(before: id.endOffset) == id.epoch
     }

@@ -88,7 +88,7 @@ extension RaftNode {
             if let set = batch.voters { voters.append(set, at: batch.baseOffset) }
         }
         effects.append(.appendFetched(batches))
-        if voterSet != oldVoters { adoptVoters(now) }
+        if voterSet != oldVoters { applyVoterSetChange(now) }
     }
 
     /// Whether the batches continue the log, with non-decreasing epochs no newer than the current one.
@@ -127,15 +127,15 @@ extension RaftNode {
         recordLeaderContact(follower, now)
         guard !breaks(.truncationIgnored) else { return }
         log.truncate(to: target)
-        if lostEnd != nil {
+        if lostAcknowledgedEnd != nil {
             // The surviving records diverge from the leader's log, so the lost records after them do too.
-            lostEnd = nil
-            if !isIncomplete { effects.append(.recovered) }
+            lostAcknowledgedEnd = nil
+            if !mayHaveLostRecords { effects.append(.recovered) }
         }
         effects.append(.truncateLog(to: target))
         let oldVoters = voterSet
         if !breaks(.ignoreVoterTruncation) { voters.truncate(to: target) }
-        if voterSet != oldVoters { adoptVoters(now) }
+        if voterSet != oldVoters { applyVoterSetChange(now) }
     }
 
     mutating func advanceHighWatermark(to offset: Offset) {

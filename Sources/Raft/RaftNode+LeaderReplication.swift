@@ -25,11 +25,11 @@ extension RaftNode {
                         outcome: request.epoch < leader.epoch ? .fencedEpoch : .unknownEpoch)))
             return
         }
-        let outcome = validationFailure(to: request)
+        let outcome = validationFailure(for: request)
         recordFetch(request, isValid: outcome == nil, in: &leader, now)
         // At most one fetch per replica is parked. An older one was abandoned by its sender or duplicated by the
         // network.
-        if let older = leader.parked.removeValue(forKey: request.replica) {
+        if let older = leader.parkedFetches.removeValue(forKey: request.replica) {
             respondToFetch(older.token, from: older.fetchOffset, below: older.fetchOffset, leader)
         }
         if let outcome {
@@ -41,9 +41,10 @@ extension RaftNode {
             return
         }
         let canWait =
-            leader.parked.count < config.maxObservers || leader.voters[request.replica.id] != nil
+            leader.parkedFetches.count < config.maxObservers
+            || leader.voters[request.replica.id] != nil
         let wait = canWait ? max(.zero, min(request.maxWait, config.maxFetchWait)) : .zero
-        leader.parked[request.replica] = ParkedFetch(
+        leader.parkedFetches[request.replica] = ParkedFetch(
             token: token, fetchOffset: request.fetchOffset,
             highWatermark: request.highWatermark, deadline: now + wait)
         role = .leader(leader)
@@ -51,7 +52,7 @@ extension RaftNode {
     }
 
     /// Returns the outcome for a fetch that cannot be served from its offset; `nil` if it can.
-    private func validationFailure(to request: FetchRequest) -> FetchResponse.Outcome? {
+    private func validationFailure(for request: FetchRequest) -> FetchResponse.Outcome? {
         let isTooOld =
             request.fetchOffset < log.startOffset || log.hasRemovedEpoch(request.lastFetchedEpoch)
         guard !isTooOld else {
@@ -143,13 +144,13 @@ extension RaftNode {
     /// Responds to the parked fetches that have new records or a new high watermark, or have timed out.
     mutating func serveParkedFetches(_ now: MonotonicTime) {
         guard case .leader(var leader) = role else { return }
-        let ready = leader.parked.filter { _, parked in
+        let ready = leader.parkedFetches.filter { _, parked in
             parked.fetchOffset < log.endOffset || now >= parked.deadline
                 || leader.highWatermark ?? -1 > parked.highWatermark ?? -1
         }
         guard !ready.isEmpty else { return }
         for (key, parked) in ready.sorted(by: { $0.key < $1.key }) {
-            leader.parked[key] = nil
+            leader.parkedFetches[key] = nil
             respondToFetch(parked.token, from: parked.fetchOffset, below: log.endOffset, leader)
         }
         role = .leader(leader)

@@ -4,7 +4,7 @@ import Essentials
 extension RaftNode {
     /// Applies every transition that an expired deadline or a majority requires.
     mutating func pollDeadlines(_ now: MonotonicTime) {
-        while halted == nil, pollOneDeadline(now) {}
+        while haltReason == nil, pollOneDeadline(now) {}
     }
 
     /// Returns whether the role changed.
@@ -13,13 +13,13 @@ extension RaftNode {
         case .resigned(let resigned):
             guard now >= resigned.deadline else { return false }
             if canCampaign {
-                becomeProspective(goingBackTo: nil, now)
+                becomeProspective(lastLeader: nil, now)
             } else {
                 becomeUnattached(now)
             }
         case .unattached(let unattached):
             guard canCampaign, now >= unattached.deadline else { return false }
-            becomeProspective(goingBackTo: nil, now)
+            becomeProspective(lastLeader: nil, now)
         case .prospective where !canCampaign, .candidate where !canCampaign:
             becomeUnattached(now)
         case .prospective(let campaign):
@@ -30,7 +30,7 @@ extension RaftNode {
             guard now >= follower.deadline else { return false }
             if canCampaign {
                 let isGone = follower.health == .resigned
-                becomeProspective(goingBackTo: isGone ? nil : follower.leader, now)
+                becomeProspective(lastLeader: isGone ? nil : follower.leader, now)
             } else {
                 if !follower.hasFetched { increaseContactTimeout() }
                 becomeUnattached(now)
@@ -62,7 +62,7 @@ extension RaftNode {
             return true
         }
         guard now >= campaign.deadline else { return false }
-        becomeProspective(goingBackTo: nil, now)
+        becomeProspective(lastLeader: nil, now)
         return true
     }
 
@@ -77,7 +77,7 @@ extension RaftNode {
             return true
         }
         if now >= campaign.deadline {
-            becomeProspective(goingBackTo: nil, now)
+            becomeProspective(lastLeader: nil, now)
             return true
         }
         if !campaign.isUnwinnable, !canBeWon(campaign, countingUnreachable: false) {
@@ -129,8 +129,8 @@ extension RaftNode {
             effects.append(.transferred(transfer.token, outcome))
         }
         effects.append(.stoppedLeading(epoch: leader.epoch))
-        for key in leader.parked.keys.sorted() {
-            guard let parked = leader.parked[key] else { continue }
+        for key in leader.parkedFetches.keys.sorted() {
+            guard let parked = leader.parkedFetches[key] else { continue }
             respondNotLeader(parked.token)
         }
     }
@@ -151,7 +151,7 @@ extension RaftNode {
         enter(.unattached(Unattached(deadline: deadline, discovery: .due(now))))
     }
 
-    mutating func becomeProspective(goingBackTo leader: NodeID?, _ now: MonotonicTime) {
+    mutating func becomeProspective(lastLeader leader: NodeID?, _ now: MonotonicTime) {
         if breaks(.skipPreVote) {
             becomeCandidate(now)
             return
@@ -236,7 +236,7 @@ extension RaftNode {
     ///
     /// R14: a resigned leader neither leads nor follows in this epoch; `observe` ignores the epoch's leader for it.
     mutating func resign(
-        _ leader: Leader, inFavourOf first: NodeID? = nil, _ now: MonotonicTime
+        _ leader: Leader, preferredSuccessor first: NodeID? = nil, _ now: MonotonicTime
     ) {
         let successors = leader.voters.sorted { left, right in
             if (left.key == first) != (right.key == first) { return left.key == first }
@@ -254,7 +254,7 @@ extension RaftNode {
 
     /// Applies the epoch and leader named in a message.
     mutating func observe(epoch: LeaderEpoch, leader: NodeID?, _ now: MonotonicTime) {
-        guard epoch >= election.epoch, canReach(epoch) else { return }
+        guard epoch >= election.epoch, canEnterEpoch(epoch) else { return }
         // Ignore a claim that this replica leads. The leader need not be a known voter: the local voter set may be
         // stale.
         let leader = leader.flatMap { $0 != local.id && $0 >= 0 ? $0 : nil }
@@ -283,8 +283,8 @@ extension RaftNode {
     /// Whether a message may move this replica to `epoch`.
     ///
     /// An observer accepts any jump: it starts no epochs, and may have missed any number of them.
-    func canReach(_ epoch: LeaderEpoch) -> Bool {
-        isVoter ? election.canReach(epoch) : epoch <= ElectionState.maxEpoch
+    func canEnterEpoch(_ epoch: LeaderEpoch) -> Bool {
+        isVoter ? election.canEnterEpoch(epoch) : epoch <= ElectionState.maxEpoch
     }
 
     func otherVoters() -> [NodeID] {

@@ -4,7 +4,7 @@ package import Essentials
 extension RaftNode {
     /// The latest time for the next call of `step`; `distantFuture` if no timer is pending.
     package var nextDeadline: MonotonicTime {
-        guard halted == nil else { return .distantFuture }
+        guard haltReason == nil else { return .distantFuture }
         switch role {
         case .resigned(let resigned):
             return earliest(resigned.deadline, resigned.epochRequests)
@@ -21,7 +21,7 @@ extension RaftNode {
             return canFetch(follower)
                 ? min(follower.deadline, follower.fetch.due) : follower.deadline
         case .leader(let leader):
-            let waits = leader.parked.values.map(\.deadline).min() ?? .distantFuture
+            let waits = leader.parkedFetches.values.map(\.deadline).min() ?? .distantFuture
             let deadline =
                 breaks(.leadWithoutMajority) ? .distantFuture : checkQuorumDeadline(leader)
             return min(
@@ -47,7 +47,7 @@ extension RaftNode {
     }
 
     mutating func sendDueRequests(_ now: MonotonicTime) {
-        guard halted == nil else { return }
+        guard haltReason == nil else { return }
         if case .leader = role { serveParkedFetches(now) }
         // R2: no request is sent before the epoch and vote are durable.
         guard isElectionDurable else { return }
@@ -60,11 +60,13 @@ extension RaftNode {
             role = .resigned(resigned)
         case .unattached(var unattached):
             guard !canCampaign, now >= unattached.discovery.due else { return }
-            search(among: discoveryServers(), &unattached.discovery, now)
+            sendDiscoveryFetch(among: discoveryServers(), &unattached.discovery, now)
             role = .unattached(unattached)
         case .prospective(var campaign):
             sendVoteRequests(&campaign, isPreVote: true, now)
-            if now >= campaign.discovery.due { search(among: bootstrap, &campaign.discovery, now) }
+            if now >= campaign.discovery.due {
+                sendDiscoveryFetch(among: bootstrap, &campaign.discovery, now)
+            }
             role = .prospective(campaign)
         case .candidate(var campaign):
             sendVoteRequests(&campaign, isPreVote: false, now)
@@ -153,11 +155,11 @@ extension RaftNode {
     }
 
     /// Sends a fetch to a random server to discover the leader.
-    private mutating func search(
-        among servers: [NodeID], _ search: inout OutboundRequest, _ now: MonotonicTime
+    private mutating func sendDiscoveryFetch(
+        among servers: [NodeID], _ discovery: inout OutboundRequest, _ now: MonotonicTime
     ) {
         guard !servers.isEmpty else {
-            search = .done
+            discovery = .done
             return
         }
         let peer = servers[randomIndex(below: servers.count)]
@@ -168,8 +170,8 @@ extension RaftNode {
         request.lastFetchedEpoch = log.epoch(before: log.durableEnd)
         let id = send(.fetch(request), to: peer)
         // The previous server did not respond; its process may be paused.
-        if search.outstanding != nil { increaseContactTimeout() }
-        search = OutboundRequest(
+        if discovery.outstanding != nil { increaseContactTimeout() }
+        discovery = OutboundRequest(
             outstanding: id, due: now + (canCampaign ? config.requestTimeout : contactTimeout))
     }
 

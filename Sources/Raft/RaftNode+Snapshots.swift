@@ -18,7 +18,7 @@ extension RaftNode {
     mutating func resume(from id: SnapshotID) {
         invariant(id.endOffset >= log.startOffset, "snapshot \(id) below \(log.startOffset)")
         log.restoreEpochBeforeStart(id)
-        if !log.holds(id) {
+        if !log.containsEnd(of: id) {
             // The process stopped after installing the snapshot and before replacing the log.
             voters.truncate(to: id.endOffset)
             resetLog(to: id)
@@ -30,14 +30,14 @@ extension RaftNode {
     mutating func snapshotTaken(_ id: SnapshotID) {
         // A newer snapshot may have been installed in the meantime, replacing the log.
         guard id.endOffset > snapshot?.endOffset ?? 0, id.endOffset <= snapshotLimit,
-            log.holds(id)
+            log.containsEnd(of: id)
         else { return }
         olderSnapshot = snapshot
         snapshot = id
         // R21: the log start moves only to a snapshot's end. Two snapshots are kept, with the log from the older one
         // on, so that a slightly lagging replica can still fetch records.
         guard let older = olderSnapshot, older.endOffset > log.startOffset,
-            log.holds(older)
+            log.containsEnd(of: older)
         else { return }
         log.advanceStart(to: older.endOffset)
         voters.trim(before: older.endOffset)
@@ -164,7 +164,7 @@ extension RaftNode {
         // In the meantime another leader may have sent the records, or this replica may have been elected.
         guard id.endOffset > highWatermark ?? 0, id.epoch <= election.epoch else { return }
         if case .leader = role { return }
-        if log.holds(id) {
+        if log.containsEnd(of: id) {
             snapshot = id
             olderSnapshot = nil
             advanceHighWatermark(to: id.endOffset)
@@ -175,7 +175,7 @@ extension RaftNode {
         resetLog(to: id)
         effects.append(.loadSnapshot(id))
         advanceHighWatermark(to: id.endOffset)
-        if self.voterSet != oldVoters { adoptVoters(now) }
+        if self.voterSet != oldVoters { applyVoterSetChange(now) }
         guard case .follower(var follower) = role else { return }
         // An in-flight fetch refers to the replaced log.
         follower.fetch = .due(now)

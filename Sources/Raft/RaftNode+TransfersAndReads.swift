@@ -33,14 +33,14 @@ extension RaftNode {
 
     /// Returns the voter with the longest log, preferring those that fetched recently.
     private func bestSuccessor(_ leader: Leader, _ now: MonotonicTime) -> NodeID? {
-        let recent = leader.voters.filter { isRecent($0.value, now) }
+        let recent = leader.voters.filter { hasFetchedRecently($0.value, now) }
         let candidates = recent.isEmpty ? leader.voters : recent
         return candidates.min { left, right in
             (right.value.endOffset ?? -1, left.key) < (left.value.endOffset ?? -1, right.key)
         }?.key
     }
 
-    func isRecent(_ progress: ReplicaProgress, _ now: MonotonicTime) -> Bool {
+    func hasFetchedRecently(_ progress: ReplicaProgress, _ now: MonotonicTime) -> Bool {
         progress.lastFetch.map { now <= $0 + config.fetchTimeout } ?? false
     }
 
@@ -51,14 +51,14 @@ extension RaftNode {
         guard let transfer = leader.transfer else { return false }
         let progress = leader.voters[transfer.successor]
         let end = progress?.endOffset ?? log.startOffset
-        let isReady = end == log.endOffset && progress.map { isRecent($0, now) } ?? false
+        let isReady = end == log.endOffset && progress.map { hasFetchedRecently($0, now) } ?? false
         guard isReady || now >= transfer.deadline else { return false }
         var leader = leader
         leader.transfer = nil
         role = .leader(leader)
         if isReady {
             effects.append(.transferred(transfer.token, .handedOver(to: transfer.successor)))
-            resign(leader, inFavourOf: transfer.successor, now)
+            resign(leader, preferredSuccessor: transfer.successor, now)
         } else {
             effects.append(
                 .transferred(transfer.token, .behind(records: max(0, log.endOffset - end))))
@@ -118,7 +118,7 @@ extension RaftNode {
     /// Counts a response for the current read round; returns whether it belongs to that round.
     ///
     /// A voter that responds in this epoch has not voted for a later leader.
-    mutating func confirm(
+    mutating func recordReadConfirmation(
         _ response: EpochResponse, to id: RequestID, _ now: MonotonicTime
     ) -> Bool {
         guard case .leader(var leader) = role, var round = leader.readRound,

@@ -14,7 +14,7 @@ package enum SuccessorCheck: Hashable, Sendable {
     /// The voter has not yet proved that it is live; the caller repeats the check.
     case pending
     /// The voter has not fetched for a fetch timeout.
-    case silent
+    case unresponsive
     /// The voter fetches, but has not caught up within a fetch timeout of the request.
     case lagging
 }
@@ -56,7 +56,7 @@ extension RaftNode {
         }
         guard case .add(var voter) = request else { return try oneStep(request) }
         if voter.directory == nil {
-            voter.directory = try onlyDirectory(of: voter.id, leading, now)
+            voter.directory = try resolveDirectory(of: voter.id, leading, now)
         }
         guard let known = current[voter.id] else { return try oneStep(.add(voter)) }
 
@@ -93,7 +93,7 @@ extension RaftNode {
             !isLive(voter, leading, since: requestedAt, now)
         else { return .passed }
         let lastFetch = leading.voters[id]?.lastFetch ?? leading.since
-        if now > lastFetch + config.fetchTimeout { return .silent }
+        if now > lastFetch + config.fetchTimeout { return .unresponsive }
         return now > requestedAt + config.fetchTimeout ? .lagging : .pending
     }
 
@@ -101,7 +101,7 @@ extension RaftNode {
     package func directoryMismatches(now: MonotonicTime) -> [ReplicaKey] {
         guard case .leader(let leading) = role, let voterSet else { return [] }
         return leading.observers.filter { key, progress in
-            progress.isDurable && isRecent(progress, now) && voterSet.contains(key.id)
+            progress.isDurable && hasFetchedRecently(progress, now) && voterSet.contains(key.id)
                 && !voterSet.isVoter(key)
         }.keys.sorted()
     }
@@ -127,11 +127,13 @@ extension RaftNode {
     }
 
     /// Returns the directory of the observer with this node id or, if there is none, that of the voter.
-    private func onlyDirectory(
+    private func resolveDirectory(
         of id: NodeID, _ leading: Leader, _ now: MonotonicTime
     ) throws(VoterChangeError) -> DirectoryID {
-        let observing = leading.observers.filter { $0.key.id == id && isRecent($0.value, now) }
-            .keys.sorted().compactMap(\.directory)
+        let observing = leading.observers.filter {
+            $0.key.id == id && hasFetchedRecently($0.value, now)
+        }
+        .keys.sorted().compactMap(\.directory)
         guard observing.count <= 1 else { throw .ambiguousDirectory(observing) }
         guard let directory = observing.first ?? voterSet?[id]?.directory else {
             throw .notObserving

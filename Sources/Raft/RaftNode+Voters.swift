@@ -13,7 +13,7 @@ extension RaftNode {
         if changed == voterSet, let offset = voters.currentOffset { return ([], offset) }
         let offset = log.endOffset
         append(changed)
-        adoptVoters(now)
+        applyVoterSetChange(now)
         return (finishStep(now), offset)
     }
 
@@ -21,7 +21,7 @@ extension RaftNode {
     func changeableVoters(
         _ now: MonotonicTime
     ) throws(VoterChangeError) -> (leading: Leader, voters: VoterSet) {
-        guard halted == nil, case .leader(let leading) = role, let voterSet else {
+        guard haltReason == nil, case .leader(let leading) = role, let voterSet else {
             throw .notLeader(leader, epoch: election.epoch)
         }
         guard hasQuorum(leading, now), leading.transfer == nil else {
@@ -86,7 +86,7 @@ extension RaftNode {
     }
 
     /// Applies a change of the current voter set.
-    mutating func adoptVoters(_ now: MonotonicTime) {
+    mutating func applyVoterSetChange(_ now: MonotonicTime) {
         effects.append(.votersChanged(voterSet))
         switch role {
         case .prospective, .candidate:

@@ -7,7 +7,7 @@ extension RaftNode {
     ) {
         guard request.voter.id == local.id, request.candidate.id != local.id,
             request.candidate.id >= 0,
-            request.epoch >= 0, canReach(request.epoch), request.endOffset >= 0,
+            request.epoch >= 0, canEnterEpoch(request.epoch), request.endOffset >= 0,
             request.lastEpoch <= request.epoch, config.isDurable
         else {
             effects.append(.refuse(token))
@@ -25,7 +25,7 @@ extension RaftNode {
         // R12: a pre-vote invents no epoch. It names the sender's current epoch, and a candidate persists its epoch
         // before it requests votes.
         observe(epoch: request.epoch, leader: nil, now)
-        let isGranted = request.epoch == election.epoch && grants(request)
+        let isGranted = request.epoch == election.epoch && shouldGrant(request)
         if isGranted {
             if request.isPreVote, !breaks(.preVoteCastsVote) {
                 postponeElection(now)
@@ -45,7 +45,7 @@ extension RaftNode {
     /// Whether to grant a vote or pre-vote in the current epoch.
     ///
     /// R18: an observer decides like a voter, because its voter set may be stale.
-    private func grants(_ request: VoteRequest) -> Bool {
+    private func shouldGrant(_ request: VoteRequest) -> Bool {
         guard
             mayElect(
                 logEndingAt: request.endOffset, epoch: request.lastEpoch,
@@ -108,17 +108,17 @@ extension RaftNode {
         guard response.epoch == election.epoch else { return }
         switch role {
         case .prospective(var campaign):
-            record(response, to: id, in: &campaign, isFinal: false, now)
+            recordVoteResponse(response, to: id, in: &campaign, isFinal: false, now)
             role = .prospective(campaign)
         case .candidate(var campaign):
-            record(response, to: id, in: &campaign, isFinal: true, now)
+            recordVoteResponse(response, to: id, in: &campaign, isFinal: true, now)
             role = .candidate(campaign)
         case .resigned, .unattached, .follower, .leader:
             break
         }
     }
 
-    private mutating func record(
+    private mutating func recordVoteResponse(
         _ response: VoteResponse, to id: RequestID, in campaign: inout Campaign, isFinal: Bool,
         _ now: MonotonicTime
     ) {
@@ -133,7 +133,7 @@ extension RaftNode {
 
     // MARK: - BeginQuorumEpoch and EndQuorumEpoch
 
-    mutating func handleBegin(
+    mutating func handleBeginQuorumEpoch(
         _ request: BeginQuorumEpochRequest, _ token: RequestToken, _ now: MonotonicTime
     ) {
         observe(epoch: request.epoch, leader: request.leader, now)
@@ -159,7 +159,7 @@ extension RaftNode {
             token, .beginQuorumEpoch(EpochResponse(epoch: election.epoch, leader: leader)))
     }
 
-    mutating func handleEnd(
+    mutating func handleEndQuorumEpoch(
         _ request: EndQuorumEpochRequest, _ token: RequestToken, _ now: MonotonicTime
     ) {
         observe(epoch: request.epoch, leader: nil, now)
@@ -198,7 +198,7 @@ extension RaftNode {
         observe(epoch: response.epoch, leader: response.leader, now)
         switch role {
         case .leader(var leader):
-            if confirm(response, to: id, now) { return }
+            if recordReadConfirmation(response, to: id, now) { return }
             guard let voter = leader.epochRequests.first(where: { $0.value.outstanding == id })?.key
             else { return }
             // Resend later, unless the voter fetches by then.

@@ -32,13 +32,13 @@ package struct RaftNode: Sendable {
     /// The end of the records known to be committed; never decreases while the replica runs.
     package internal(set) var highWatermark: Offset?
     /// The log end that this replica once acknowledged, if its log is now shorter.
-    package internal(set) var lostEnd: EpochEnd?
+    package internal(set) var lostAcknowledgedEnd: EpochEnd?
     /// The durable offset at which the replica has recovered everything that it may have lost.
     var recoveryEnd: Offset?
     /// What other voters reported about their state; see `VoterIntegrity`.
     var integrityReports: [NodeID: IntegrityReport] = [:]
     /// Set after a fatal error.
-    package internal(set) var halted: HaltReason?
+    package internal(set) var haltReason: HaltReason?
 
     var effects: [RaftEffect] = []
     private var generator: SeededGenerator
@@ -51,8 +51,8 @@ package struct RaftNode: Sendable {
     /// The leader id need not be durable: it follows from durable votes.
     private var barrier: UInt64 = 0
     /// Responses that wait for a write, in order.
-    private var held: [(barrier: UInt64, effect: RaftEffect)] = []
-    private var announced: (leader: NodeID?, epoch: LeaderEpoch)
+    private var heldResponses: [(barrier: UInt64, effect: RaftEffect)] = []
+    private var lastNotifiedLeader: (leader: NodeID?, epoch: LeaderEpoch)
     /// An observer's current timeout for leader discovery and for its first fetch from a leader.
     ///
     /// It starts short, because the queried replica may be paused or name a dead leader, and doubles in case the
@@ -85,21 +85,21 @@ package struct RaftNode: Sendable {
         self.voters = voters
         self.generator = generator
         self.election = election
-        announced = (nil, election.epoch)
+        lastNotifiedLeader = (nil, election.epoch)
         contactTimeout = config.initialContactTimeout
         role = .unattached(Unattached(deadline: now, discovery: .due(now)))
         if let snapshot { resume(from: snapshot) }
         self.voters.truncate(to: self.log.endOffset)
         // R3: the epoch is never below the log's last epoch. The vote there is unknown, so it counts as cast.
         if election.epoch < self.log.lastEpoch {
-            self.election = .voteSpent(in: self.log.lastEpoch, integrity: election.integrity)
-            announced.epoch = self.election.epoch
+            self.election = .withUnknownVote(in: self.log.lastEpoch, integrity: election.integrity)
+            lastNotifiedLeader.epoch = self.election.epoch
             persistElectionState(isBarrier: true)
         }
         if let acknowledged,
             !self.log.isCovering(endOffset: acknowledged.endOffset, epoch: acknowledged.epoch)
         {
-            lostEnd = acknowledged
+            lostAcknowledgedEnd = acknowledged
         }
         role = initialRole(now)
         if breaks(.leadAfterRestart), case .resigned = role { resumeLeading(now) }
@@ -165,10 +165,10 @@ package struct RaftNode: Sendable {
 
     /// Handles one input and returns the effects to perform, in order; `now` must be monotonic.
     package mutating func step(_ input: RaftInput, now: MonotonicTime) -> [RaftEffect] {
-        guard halted == nil else { return [] }
+        guard haltReason == nil else { return [] }
         // Deadlines come first: after a long pause, a leader must resign before it handles any input.
         pollDeadlines(now)
-        guard halted == nil else { return finishStep(now) }
+        guard haltReason == nil else { return finishStep(now) }
         switch input {
         case .timePassed:
             break
@@ -211,7 +211,7 @@ package struct RaftNode: Sendable {
         recordCount: Int, epoch: LeaderEpoch, now: MonotonicTime
     ) throws(ProposeError) -> [RaftEffect] {
         invariant(recordCount > 0, "a batch of \(recordCount) records")
-        guard halted == nil else { throw .notLeader(nil, epoch: election.epoch) }
+        guard haltReason == nil else { throw .notLeader(nil, epoch: election.epoch) }
         guard case .leader(let leading) = role, election.epoch == epoch else {
             throw .notLeader(leader, epoch: election.epoch)
         }
@@ -232,17 +232,17 @@ package struct RaftNode: Sendable {
     mutating func finishStep(_ now: MonotonicTime) -> [RaftEffect] {
         pollDeadlines(now)
         sendDueRequests(now)
-        if announced != (leader, election.epoch) {
-            announced = (leader, election.epoch)
+        if lastNotifiedLeader != (leader, election.epoch) {
+            lastNotifiedLeader = (leader, election.epoch)
             effects.append(.leaderChanged(leader, epoch: election.epoch))
         }
-        if halted != nil { held = [] }
+        if haltReason != nil { heldResponses = [] }
         defer { effects = [] }
         return effects
     }
 
     mutating func halt(_ reason: HaltReason) {
-        halted = reason
+        haltReason = reason
         enter(.unattached(Unattached(deadline: .distantFuture, discovery: .done)))
         effects.append(.halt(reason))
     }
@@ -252,8 +252,8 @@ package struct RaftNode: Sendable {
     ) {
         switch request {
         case .vote(let request): handleVote(request, token, now)
-        case .beginQuorumEpoch(let request): handleBegin(request, token, now)
-        case .endQuorumEpoch(let request): handleEnd(request, token, now)
+        case .beginQuorumEpoch(let request): handleBeginQuorumEpoch(request, token, now)
+        case .endQuorumEpoch(let request): handleEndQuorumEpoch(request, token, now)
         case .fetch(let request): handleFetch(request, token, now)
         case .fetchSnapshot(let request): handleFetchSnapshot(request, token, now)
         }
@@ -286,9 +286,9 @@ package struct RaftNode: Sendable {
         guard write > durableWrite, write <= lastWrite else { return }
         let wasDurable = isElectionDurable
         durableWrite = write
-        let released = held.prefix { $0.barrier <= durableWrite }
+        let released = heldResponses.prefix { $0.barrier <= durableWrite }
         effects += released.map(\.effect)
-        held.removeFirst(released.count)
+        heldResponses.removeFirst(released.count)
         guard !wasDurable, isElectionDurable else { return }
         // The round starts only now, because no request could be sent earlier.
         switch role {
@@ -307,8 +307,8 @@ package struct RaftNode: Sendable {
     mutating func respond(_ token: RequestToken, _ response: RaftResponse) {
         if isElectionDurable {
             effects.append(.respond(token, response))
-        } else if held.count < config.maxHeldResponses {
-            held.append((barrier, .respond(token, response)))
+        } else if heldResponses.count < config.maxHeldResponses {
+            heldResponses.append((barrier, .respond(token, response)))
         } else {
             effects.append(.refuse(token))
         }

@@ -119,7 +119,7 @@ package struct Leader: Hashable, Sendable {
     package var voters: [NodeID: ReplicaProgress]
     package var observers: [ReplicaKey: ReplicaProgress] = [:]
     /// Fetches that wait for new data, at most one per replica.
-    package var parked: [ReplicaKey: ParkedFetch] = [:]
+    package var parkedFetches: [ReplicaKey: ParkedFetch] = [:]
     /// The BeginQuorumEpoch request to each voter.
     package var epochRequests: [NodeID: OutboundRequest]
     package var transfer: Transfer?

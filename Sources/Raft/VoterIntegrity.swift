@@ -28,7 +28,7 @@ package enum VoterIntegrity: String, Hashable, Sendable {
 
 /// What another voter reported about its state and log.
 struct IntegrityReport: Hashable, Sendable {
-    var isKnown: Bool
+    var isIntact: Bool
     var logEnd: EpochEnd
     var reportedAt: MonotonicTime
 }
@@ -38,7 +38,7 @@ extension RaftNode {
     private var lacksIntactMajority: Bool {
         guard let voterSet else { return false }
         let without = voterSet.ids.count {
-            $0 == local.id || integrityReports[$0]?.isKnown == false
+            $0 == local.id || integrityReports[$0]?.isIntact == false
         }
         return voterSet.count - without < voterSet.majority
     }
@@ -48,8 +48,8 @@ extension RaftNode {
     /// R11: the acknowledged end applies even if those records were lost, so the replica grants only votes that its
     /// intact log would have granted.
     func mayElect(logEndingAt endOffset: Offset, epoch: LeaderEpoch, isStateIntact: Bool?) -> Bool {
-        if let lostEnd, !breaks(.forgetAcknowledgedRecords),
-            (epoch, endOffset) < (lostEnd.epoch, lostEnd.endOffset)
+        if let lostAcknowledgedEnd, !breaks(.forgetAcknowledgedRecords),
+            (epoch, endOffset) < (lostAcknowledgedEnd.epoch, lostAcknowledgedEnd.endOffset)
         {
             return false
         }
@@ -58,7 +58,7 @@ extension RaftNode {
         if election.integrity == .waived, isStateIntact == true { return true }
         return lacksIntactMajority
             && integrityReports.values.allSatisfy {
-                !$0.isKnown || (epoch, endOffset) >= ($0.logEnd.epoch, $0.logEnd.endOffset)
+                !$0.isIntact || (epoch, endOffset) >= ($0.logEnd.epoch, $0.logEnd.endOffset)
             }
     }
 
@@ -74,27 +74,29 @@ extension RaftNode {
     /// Older reports are no evidence: every voter of a new cluster reports unknown state in the first election.
     package func integrityOfVoters(since start: MonotonicTime) -> [NodeID: Bool] {
         integrityReports.filter { $0.value.reportedAt >= start && voterSet?[$0.key] != nil }
-            .mapValues(\.isKnown)
+            .mapValues(\.isIntact)
     }
 
     /// Whether this replica may lack records that it once acknowledged.
-    package var isIncomplete: Bool { lostEnd != nil || election.integrity != .known }
+    package var mayHaveLostRecords: Bool {
+        lostAcknowledgedEnd != nil || election.integrity != .known
+    }
 
     mutating func recordIntegrity(
-        _ isKnown: Bool?, of replica: NodeID, logEnd: EpochEnd, _ now: MonotonicTime
+        _ isIntact: Bool?, of replica: NodeID, logEnd: EpochEnd, _ now: MonotonicTime
     ) {
-        guard let isKnown,
+        guard let isIntact,
             integrityReports[replica] != nil || integrityReports.count < config.maxObservers
         else {
             return
         }
         integrityReports[replica] = IntegrityReport(
-            isKnown: isKnown, logEnd: logEnd, reportedAt: now)
+            isIntact: isIntact, logEnd: logEnd, reportedAt: now)
     }
 
     /// Sets the recovery target to a leader's high watermark; recovery ends when the log is durable up to it.
     mutating func setRecoveryTarget(_ committed: Offset) {
-        guard isIncomplete, recoveryEnd == nil else { return }
+        guard mayHaveLostRecords, recoveryEnd == nil else { return }
         recoveryEnd = committed
         checkRecovery()
     }
@@ -102,7 +104,7 @@ extension RaftNode {
     mutating func checkRecovery() {
         guard let end = recoveryEnd, log.durableEnd >= end else { return }
         recoveryEnd = nil
-        lostEnd = nil
+        lostAcknowledgedEnd = nil
         if election.integrity != .known {
             election.integrity = .known
             persistElectionState(isBarrier: false)

@@ -199,10 +199,10 @@ package struct BatchValidator: Sendable, Hashable {
             guard !overflow else {
                 throw .invalidTimestamp("record \(index) has no valid timestamp")
             }
-            let isInTime = timestamp == -1 || accepted.contains(timestamp)
-            if !isInTime || requiresKeys && record.key == nil {
+            let hasValidTimestamp = timestamp == -1 || accepted.contains(timestamp)
+            if !hasValidTimestamp || requiresKeys && record.key == nil {
                 refused.append(Int32(index))
-                if refusal == nil, isInTime {
+                if refusal == nil, hasValidTimestamp {
                     refusal = .invalidRecord
                     reason = "it has no key, which a compacted topic requires"
                 } else if refusal == nil {

@@ -91,26 +91,28 @@ package struct JSONCondition: Sendable {
 
     func matches(_ text: UnsafeRawBufferPointer) -> Bool {
         var scanner = JSONScanner(text)
-        return mayMatch(within: text) && scanner.finds(steps[...], valueBytes) == true
+        return mayMatch(within: text) && scanner.matchValue(steps[...], valueBytes) == true
     }
 }
 
 extension JSONScanner {
     /// Matches the value at the current position, skipping past it unless it matches; `nil` for malformed JSON.
-    fileprivate mutating func finds(_ steps: ArraySlice<JSONCondition.Step>, _ wanted: [UInt8]?)
+    fileprivate mutating func matchValue(
+        _ steps: ArraySlice<JSONCondition.Step>, _ wanted: [UInt8]?
+    )
         -> Bool?
     {
         guard let first = peek() else { return nil }
         let isContainer = first == .openBrace || first == .openBracket
         guard let step = steps.first else {
-            if isContainer { return wanted == nil ? true : passValue() }
+            if isContainer { return wanted == nil ? true : skipAsMismatch() }
             if first == .quote {
                 return string().map { text in wanted.map { Self.unescapedEquals(text, $0) } ?? true
                 }
             }
             return literal().map { text in wanted.map { text.equals($0) } ?? true }
         }
-        guard isContainer else { return passValue() }
+        guard isContainer else { return skipAsMismatch() }
         let end: UInt8 = first == .openBrace ? .closeBrace : .closeBracket
         position += 1
         if take(end) { return false }
@@ -123,7 +125,7 @@ extension JSONScanner {
             } else if step == .element(index) {
                 isOnPath = true
             }
-            let found = isOnPath ? finds(steps.dropFirst(), wanted) : passValue()
+            let found = isOnPath ? matchValue(steps.dropFirst(), wanted) : skipAsMismatch()
             guard found == false else { return found }
             index += 1
         } while take(.comma)
@@ -131,7 +133,7 @@ extension JSONScanner {
     }
 
     /// Skips a value and returns `false`; `nil` if it is unterminated.
-    private mutating func passValue() -> Bool? { skipValue() ? false : nil }
+    private mutating func skipAsMismatch() -> Bool? { skipValue() ? false : nil }
 
     /// Returns whether the contents of a JSON string equal `wanted` once unescaped.
     private static func unescapedEquals(_ text: UnsafeRawBufferPointer, _ wanted: [UInt8]) -> Bool {

@@ -5,7 +5,7 @@ package import NIOCore
 ///
 /// Compression is applied at the end, to all records at once.
 package struct RecordBatchBuilder: Sendable {
-    private let givenTimestamp: Int64?
+    private let explicitBaseTimestamp: Int64?
     private let attributes: UInt16
     package var producerID: Int64 = -1
     package var producerEpoch: Int16 = -1
@@ -31,7 +31,7 @@ package struct RecordBatchBuilder: Sendable {
         timestamp: Int64? = nil, isControl: Bool = false, isTransactional: Bool = false,
         capacity: Int = 512
     ) {
-        givenTimestamp = timestamp
+        explicitBaseTimestamp = timestamp
         baseTimestamp = timestamp ?? -1
         var attributes: UInt16 = 0
         if isControl { attributes |= RecordBatchHeader.Attribute.control }
@@ -68,7 +68,7 @@ package struct RecordBatchBuilder: Sendable {
         key: UnsafeRawBufferPointer?, value: UnsafeRawBufferPointer?,
         headers: [RecordHeader] = [], timestamp: Int64
     ) {
-        if recordCount == 0, givenTimestamp == nil { baseTimestamp = timestamp }
+        if recordCount == 0, explicitBaseTimestamp == nil { baseTimestamp = timestamp }
         maxTimestamp = max(maxTimestamp, timestamp)
         let timestampDelta = timestamp &- baseTimestamp
         let offsetDelta = Int64(recordCount)
@@ -113,7 +113,7 @@ package struct RecordBatchBuilder: Sendable {
         header.producerID = producerID
         header.producerEpoch = producerEpoch
         header.baseSequence = baseSequence
-        baseTimestamp = givenTimestamp ?? -1
+        baseTimestamp = explicitBaseTimestamp ?? -1
         maxTimestamp = -1
         recordCount = 0
 

@@ -9,16 +9,16 @@ package struct CorruptionRepair: Equatable, Sendable {
     package var local: NodeID
     package var assignment: PartitionAssignment
     /// Whether the controller has acknowledged the corruption.
-    package var isKnown: Bool
+    package var isAcknowledged: Bool
     /// Whether only the tail is missing, so that truncation removes nothing.
     package var removesNothing: Bool
 
     package init(
-        local: NodeID, assignment: PartitionAssignment, isKnown: Bool, removesNothing: Bool
+        local: NodeID, assignment: PartitionAssignment, isAcknowledged: Bool, removesNothing: Bool
     ) {
         self.local = local
         self.assignment = assignment
-        self.isKnown = isKnown
+        self.isAcknowledged = isAcknowledged
         self.removesNothing = removesNothing
     }
 
@@ -33,12 +33,12 @@ package struct CorruptionRepair: Equatable, Sendable {
 
     /// Whether no other replica could ever be elected cleanly, so that waiting for one gains nothing.
     package var isOnlyCandidate: Bool {
-        isKnown && assignment.leader == nil
+        isAcknowledged && assignment.leader == nil
             && assignment.isr + assignment.eligibleLeaderReplicas == [local]
     }
 
     package var decision: Decision {
-        guard isKnown, let leader = assignment.leader, leader != local,
+        guard isAcknowledged, let leader = assignment.leader, leader != local,
             !assignment.isr.contains(local), !assignment.eligibleLeaderReplicas.contains(local),
             assignment.offlineReplicas.contains(local)
         else { return .keep }
@@ -87,21 +87,21 @@ package enum RepairProbeResult: Equatable, Sendable {
     /// - Parameters:
     ///   - corruptOffset: where the corruption starts.
     ///   - logStartOffset, highWatermark: those of the corrupt log.
-    ///   - leadersHighWatermark, leadersLogStart: those that the leader reports.
+    ///   - leaderHighWatermark, leaderLogStartOffset: those that the leader reports.
     package init(
         _ content: Content, corruptOffset: Offset, logStartOffset: Offset, highWatermark: Offset,
-        leadersHighWatermark: Offset, leadersLogStart: Offset
+        leaderHighWatermark: Offset, leaderLogStartOffset: Offset
     ) {
         switch content {
         case .served(let hasRecords):
-            self = hasRecords || leadersHighWatermark >= highWatermark ? .truncate : .keep
+            self = hasRecords || leaderHighWatermark >= highWatermark ? .truncate : .keep
         case .diverging(let commonEnd):
             // A follower would truncate to there; here only the probe moves.
             self =
                 commonEnd < corruptOffset && corruptOffset > logStartOffset
                 ? .probeFrom(max(commonEnd, logStartOffset)) : .keep
         case .outOfRange:
-            if leadersLogStart > corruptOffset {
+            if leaderLogStartOffset > corruptOffset {
                 // Retention on the leader has passed the intact records.
                 self = .truncate
             } else {

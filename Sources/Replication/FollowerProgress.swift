@@ -14,7 +14,7 @@ struct FollowerProgress: Equatable, Sendable {
     /// `matchOffset`.
     private(set) var caughtUpAt: MonotonicTime?
     /// A past log end; once the follower reaches it, the follower counts as caught up as of that time.
-    private var mark: (time: MonotonicTime, end: Offset)?
+    private var catchUpTarget: (time: MonotonicTime, end: Offset)?
 
     /// An ISR member starts the epoch as caught up, so that it has the full lag time for its first fetch.
     init(isInSync: Bool, logEnd: Offset, now: MonotonicTime) {
@@ -25,18 +25,18 @@ struct FollowerProgress: Equatable, Sendable {
     mutating func startLagTime(logEnd: Offset, now: MonotonicTime) {
         guard caughtUpAt == nil else { return }
         caughtUpAt = now
-        mark = (now, logEnd)
+        catchUpTarget = (now, logEnd)
     }
 
     /// Records that the follower was connected at `time`, and its last fetch was still current.
     ///
     /// For a caught-up follower this is equivalent to another fetch; for a lagging one it changes nothing.
-    mutating func confirm(at time: MonotonicTime, logEnd: Offset) {
+    mutating func recordContact(at time: MonotonicTime, logEnd: Offset) {
         guard let matchOffset, matchOffset >= logEnd, let caughtUpAt, time > caughtUpAt else {
             return
         }
         self.caughtUpAt = time
-        mark = (time, logEnd)
+        catchUpTarget = (time, logEnd)
     }
 
     mutating func record(
@@ -49,13 +49,13 @@ struct FollowerProgress: Equatable, Sendable {
         self.matchOffset = matchOffset
         if matchOffset >= logEnd {
             caughtUpAt = now
-            mark = (now, logEnd)
-        } else if let mark, matchOffset < mark.end {
-            // Keep the mark until the follower reaches it. Moving it with each fetch would let a busy leader outrun a
+            catchUpTarget = (now, logEnd)
+        } else if let catchUpTarget, matchOffset < catchUpTarget.end {
+            // Keep the target until the follower reaches it. Moving it with each fetch would let a busy leader outrun a
             // follower that is only slightly behind.
         } else {
-            if let mark { caughtUpAt = mark.time }
-            mark = (now, logEnd)
+            if let catchUpTarget { caughtUpAt = catchUpTarget.time }
+            catchUpTarget = (now, logEnd)
         }
     }
 
@@ -69,6 +69,7 @@ struct FollowerProgress: Equatable, Sendable {
         left.brokerEpoch == right.brokerEpoch && left.position == right.position
             && left.logStartOffset == right.logStartOffset
             && left.matchOffset == right.matchOffset && left.caughtUpAt == right.caughtUpAt
-            && left.mark?.time == right.mark?.time && left.mark?.end == right.mark?.end
+            && left.catchUpTarget?.time == right.catchUpTarget?.time
+            && left.catchUpTarget?.end == right.catchUpTarget?.end
     }
 }

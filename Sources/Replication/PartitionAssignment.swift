@@ -36,7 +36,7 @@ package struct PartitionAssignment: Equatable, Sendable {
     /// Once unfenced, the broker may be elected for a leaderless partition, or one whose ISR or ELR it is in. That can
     /// cost other replicas their eligibility, even if this log then proves corrupt or missing. Its other replicas count
     /// only after they join the ISR, which requires an open log.
-    package func isAwaited(from broker: NodeID) -> Bool {
+    package func isRequiredAtStartup(on broker: NodeID) -> Bool {
         leader == nil || isr.contains(broker) || eligibleLeaderReplicas.contains(broker)
     }
 

@@ -6,21 +6,21 @@ extension PartitionLeader {
     /// P4, P12: it includes the ISR, the ELR and the members of every proposal that may have been accepted, so an
     /// expansion counts immediately and a shrink only once it is committed.
     package var maximalISR: Set<NodeID> {
-        if breaks(.dropAtOnce), let inFlight { return Set(inFlight.isr.map(\.id)) }
-        var awaited = unsettledMembers
+        if breaks(.dropAtOnce), let inFlightProposal { return Set(inFlightProposal.isr.map(\.id)) }
+        var awaited = possibleISRMembers
         awaited.formUnion(assignment.isr)
         awaited.formUnion(assignment.eligibleLeaderReplicas)
-        if let inFlight {
-            for member in inFlight.isr { awaited.insert(member.id) }
+        if let inFlightProposal {
+            for member in inFlightProposal.isr { awaited.insert(member.id) }
         }
         return awaited
     }
 
     /// Handles the outcome of a `propose` effect.
-    package mutating func proposalSettled(
+    package mutating func proposalCompleted(
         attempt: UInt64, _ outcome: ISRProposalOutcome, now: MonotonicTime
     ) -> [Effect] {
-        let proposal = inFlight?.attempt == attempt ? inFlight : nil
+        let proposal = inFlightProposal?.attempt == attempt ? inFlightProposal : nil
         switch outcome {
         case .accepted(let isr, let leaderEpoch, let partitionEpoch):
             // Even a late response reports committed state; the partition epoch orders it.
@@ -36,26 +36,26 @@ extension PartitionLeader {
             } else if let proposal {
                 // The response is from another leader epoch, or the proposal changed nothing. Neither settles earlier
                 // attempts.
-                retain(proposal, now: now)
+                retainInMaximalISR(proposal, now: now)
             }
         case .refused:
             // The metadata log may have settled the proposal before this response arrived.
             guard proposal != nil else { return [] }
-            inFlight = nil
+            inFlightProposal = nil
             retryLater(now: now)
         case .outdated, .unknown:
             guard let proposal else { return [] }
-            retain(proposal, now: now)
+            retainInMaximalISR(proposal, now: now)
         }
         return evaluate(now: now)
     }
 
     /// Keeps the members of a possibly accepted proposal in the maximal ISR (P12).
-    private mutating func retain(_ proposal: ISRProposal, now: MonotonicTime) {
+    private mutating func retainInMaximalISR(_ proposal: ISRProposal, now: MonotonicTime) {
         let members = Set(proposal.isr.map(\.id))
-        unsettledMembers.formUnion(members)
-        if !unsettledISRs.contains(members) { unsettledISRs.append(members) }
-        inFlight = nil
+        possibleISRMembers.formUnion(members)
+        if !possibleISRs.contains(members) { possibleISRs.append(members) }
+        inFlightProposal = nil
         retryLater(now: now)
     }
 
@@ -69,9 +69,9 @@ extension PartitionLeader {
     /// This settles every proposal that is based on an older state: it produced this one, or will be rejected.
     mutating func adopt(_ newAssignment: PartitionAssignment, now: MonotonicTime) {
         assignment = newAssignment
-        inFlight = nil
-        unsettledMembers = []
-        unsettledISRs = []
+        inFlightProposal = nil
+        possibleISRMembers = []
+        possibleISRs = []
         retryAt = now
         isRetryDue = false
         // The set that writes wait for has changed, so restart the timing.
@@ -95,7 +95,8 @@ extension PartitionLeader {
     mutating func resetProgressOutsideISR(of newAssignment: PartitionAssignment) {
         let isr = Set(newAssignment.isr)
         let isOurs =
-            unsettledISRs.contains(isr) || inFlight.map { Set($0.isr.map(\.id)) == isr } ?? false
+            possibleISRs.contains(isr)
+            || inFlightProposal.map { Set($0.isr.map(\.id)) == isr } ?? false
         let offline = Set(newAssignment.offlineReplicas + assignment.offlineReplicas)
         for replica in newAssignment.replicas
         where offline.contains(replica) || (!isOurs && !isr.contains(replica)) {
@@ -106,39 +107,40 @@ extension PartitionLeader {
     /// The next proposal to send, if one is due.
     mutating func nextProposal(now: MonotonicTime) -> ISRProposal? {
         // P12: at most one proposal is in flight.
-        guard inFlight == nil, now >= retryAt else { return nil }
+        guard inFlightProposal == nil, now >= retryAt else { return nil }
         isRetryDue = false
         guard let members = desiredISR(now: now) else { return nil }
         for replica in assignment.isr
-        where holdsUpWrites(replica) && !members.contains(where: { $0.id == replica }) {
+        where isDelayingWrites(replica) && !members.contains(where: { $0.id == replica }) {
             probations[replica, default: SlowFollowerProbation()].start(
                 from: assignment.partitionEpoch, limit: configuration.maxWriteWait, now: now)
         }
-        attempts += 1
+        lastAttempt += 1
         let proposal = ISRProposal(
-            attempt: attempts, leaderEpoch: leaderEpoch, partitionEpoch: assignment.partitionEpoch,
+            attempt: lastAttempt, leaderEpoch: leaderEpoch,
+            partitionEpoch: assignment.partitionEpoch,
             isr: members)
-        inFlight = proposal
+        inFlightProposal = proposal
         return proposal
     }
 
     /// Returns the desired ISR; `nil` if it equals the current one and no earlier attempt is unsettled.
     private func desiredISR(now: MonotonicTime) -> [ISRProposal.Member]? {
-        var wanted = assignment.replicas.sorted().filter { replica in
+        var desired = assignment.replicas.sorted().filter { replica in
             replica == id
                 || !assignment.offlineReplicas.contains(replica)
                     && (assignment.isr.contains(replica)
                         ? !isLagging(replica, now: now) : mayJoin(replica, now: now))
         }
-        if wanted.contains(where: holdsUpWrites) {
-            let responsive = wanted.filter { !holdsUpWrites($0) }
-            if responsive.count >= effectiveMinISR { wanted = responsive }
+        if desired.contains(where: isDelayingWrites) {
+            let responsive = desired.filter { !isDelayingWrites($0) }
+            if responsive.count >= effectiveMinISR { desired = responsive }
         }
         let isChanged =
-            wanted.count != assignment.isr.count || !wanted.allSatisfy(assignment.isr.contains)
+            desired.count != assignment.isr.count || !desired.allSatisfy(assignment.isr.contains)
         // Proposing the current ISR still bumps the partition epoch, which invalidates earlier attempts.
-        guard isChanged || !unsettledMembers.isSubset(of: assignment.isr) else { return nil }
-        return wanted.map { replica in
+        guard isChanged || !possibleISRMembers.isSubset(of: assignment.isr) else { return nil }
+        return desired.map { replica in
             // For a member that has not fetched in this epoch, use the epoch of its registration.
             let epoch = followers[replica]?.brokerEpoch ?? brokers[replica]?.epoch ?? .none
             return ISRProposal.Member(id: replica, brokerEpoch: epoch)
@@ -152,14 +154,14 @@ extension PartitionLeader {
 
     /// Whether a replica outside the ISR has all committed records and keeps up.
     private func mayJoin(_ replica: NodeID, now: MonotonicTime) -> Bool {
-        guard isComplete(replica), !isLagging(replica, now: now) else { return false }
+        guard hasAllCommittedRecords(replica), !isLagging(replica, now: now) else { return false }
         // P23: probation is skipped below min ISR, where a slow replica is better than too few.
         guard let probation = probations[replica], !isBelowMinISR else { return true }
         return probation.end(limit: configuration.maxWriteWait).map { now >= $0 } ?? false
     }
 
     /// Whether the replica's current incarnation has all committed records.
-    func isComplete(_ replica: NodeID) -> Bool {
+    func hasAllCommittedRecords(_ replica: NodeID) -> Bool {
         guard let progress = followers[replica], let end = progress.matchOffset,
             let broker = brokers[replica], broker.isActive, progress.brokerEpoch == broker.epoch
         else { return false }
@@ -170,7 +172,7 @@ extension PartitionLeader {
 
     var nextISRDeadline: MonotonicTime? {
         // Nothing is due until the proposal completes or times out.
-        guard inFlight == nil else { return nil }
+        guard inFlightProposal == nil else { return nil }
         var deadline: MonotonicTime?
         for replica in assignment.isr where replica != id {
             guard let progress = followers[replica], let caughtUpAt = progress.caughtUpAt else {

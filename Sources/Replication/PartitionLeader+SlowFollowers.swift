@@ -10,21 +10,21 @@ import Essentials
 /// never shrinks this way. If the majority is slow too, the slowest follower may take twice as long.
 extension PartitionLeader {
     /// The offset reached by the whole ISR except the slowest removable followers; `nil` if none is removable.
-    var endHeldByMost: Offset? {
+    var majorityMatchOffset: Offset? {
         let size = assignment.isr.count
-        let spare = min(size - effectiveMinISR, (size - 1) / 2)
-        guard spare > 0 else { return nil }
+        let removableCount = min(size - effectiveMinISR, (size - 1) / 2)
+        guard removableCount > 0 else { return nil }
         var ends: [Offset] = []
         for member in assignment.isr where member != id {
             // A follower that has not fetched in this epoch may have none of its records.
             ends.append(followers[member]?.matchOffset ?? Offset(-1))
         }
         ends.sort()
-        return ends.indices.contains(spare) ? min(matchOffset, ends[spare]) : nil
+        return ends.indices.contains(removableCount) ? min(matchOffset, ends[removableCount]) : nil
     }
 
     /// Whether this ISR member is among the few that have delayed a write for too long.
-    func holdsUpWrites(_ replica: NodeID) -> Bool {
+    func isDelayingWrites(_ replica: NodeID) -> Bool {
         guard replica != id, assignment.isr.contains(replica),
             let end = waitingWrites.overdueEnd
         else { return false }
@@ -35,7 +35,7 @@ extension PartitionLeader {
     mutating func updateProbations(now: MonotonicTime) {
         guard !probations.isEmpty else { return }
         for replica in assignment.replicas where !assignment.isr.contains(replica) {
-            probations[replica]?.committed(
+            probations[replica]?.highWatermarkAdvanced(
                 to: highWatermark, matchOffset: followers[replica]?.matchOffset ?? 0, now: now)
         }
     }
@@ -45,7 +45,7 @@ extension PartitionLeader {
         var next: MonotonicTime?
         for (replica, probation) in probations
         where !assignment.isr.contains(replica) && !assignment.offlineReplicas.contains(replica)
-            && isComplete(replica)
+            && hasAllCommittedRecords(replica)
         {
             guard let end = probation.end(limit: configuration.maxWriteWait) else { continue }
             next = min(next ?? end, end)

@@ -43,7 +43,7 @@ package struct PartitionLeader: Sendable {
     package enum Effect: Equatable, Sendable {
         /// Records below this offset may now be read and acknowledged.
         case advanceHighWatermark(to: Offset)
-        /// Send this to the active controller; report with `proposalSettled`.
+        /// Send this to the active controller; report with `proposalCompleted`.
         case propose(ISRProposal)
         /// The ISR is now too small for `acks=all`; pending writes have an unknown outcome (P16).
         case fellBelowMinISR
@@ -63,17 +63,17 @@ package struct PartitionLeader: Sendable {
     /// Never decreases.
     package private(set) var highWatermark: Offset
     /// The end offset of the newest write that waits for its commit.
-    private var awaitedEnd: Offset = 0
+    private var pendingWritesEnd: Offset = 0
 
     /// Every other replica; reset with each leader epoch and when a replica leaves the assignment.
     var followers: [NodeID: FollowerProgress]
     var brokers: [NodeID: BrokerStatus]
-    var inFlight: ISRProposal?
+    var inFlightProposal: ISRProposal?
     /// The members of proposals with an unknown outcome that are based on the current partition epoch.
-    var unsettledMembers: Set<NodeID> = []
+    var possibleISRMembers: Set<NodeID> = []
     /// The ISRs in those proposals.
-    var unsettledISRs: [Set<NodeID>] = []
-    var attempts: UInt64 = 0
+    var possibleISRs: [Set<NodeID>] = []
+    var lastAttempt: UInt64 = 0
     /// The earliest time for the next proposal.
     var retryAt = MonotonicTime.zero
     /// Whether a proposal failed since the last one was considered.
@@ -135,7 +135,7 @@ package struct PartitionLeader: Sendable {
         invariant(end >= logEndOffset, "a leader's log fell from \(logEndOffset) to \(end)")
         for replica in assignment.replicas where replica != id {
             guard let time = lastContact(replica) else { continue }
-            followers[replica]?.confirm(at: time, logEnd: logEndOffset)
+            followers[replica]?.recordContact(at: time, logEnd: logEndOffset)
         }
         logEndOffset = end
         guard !configuration.countsDurableOnly || breaks(.countUnsynced) else { return [] }
@@ -152,9 +152,9 @@ package struct PartitionLeader: Sendable {
     }
 
     /// Reports that a write waits for the records below `end` to be committed, as with `acks=all`.
-    package mutating func commitAwaited(to end: Offset, now: MonotonicTime) {
-        awaitedEnd = max(awaitedEnd, end)
-        waitingWrites.awaited(to: end, now: now)
+    package mutating func recordPendingWrite(to end: Offset, now: MonotonicTime) {
+        pendingWritesEnd = max(pendingWritesEnd, end)
+        waitingWrites.recordPendingWrite(to: end, now: now)
         checkWaitingWrites(now: now)
     }
 
@@ -332,7 +332,7 @@ package struct PartitionLeader: Sendable {
 
     private mutating func checkWaitingWrites(now: MonotonicTime) {
         waitingWrites.check(
-            heldByMost: awaitedEnd > highWatermark ? endHeldByMost : nil,
+            majorityMatchOffset: pendingWritesEnd > highWatermark ? majorityMatchOffset : nil,
             highWatermark: highWatermark, limit: configuration.maxWriteWait, now: now)
     }
 

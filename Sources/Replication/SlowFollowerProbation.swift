@@ -10,9 +10,9 @@ struct SlowFollowerProbation: Sendable {
     private var lastRemoval = MonotonicTime.zero
     /// The partition epoch of the last removal, so that a retried proposal counts once.
     private var lastRemovalEpoch: PartitionEpoch?
-    private var keepsUpSince: MonotonicTime?
+    private var caughtUpSince: MonotonicTime?
     /// A committed offset that the follower has not reached, and when it was committed.
-    private var missing: (end: Offset, since: MonotonicTime)?
+    private var pendingCommit: (end: Offset, since: MonotonicTime)?
 
     /// The longest probation, in multiples of the write wait limit.
     private static let maxMultiplier: Int64 = 64
@@ -28,30 +28,30 @@ struct SlowFollowerProbation: Sendable {
         removals += 1
         lastRemovalEpoch = partitionEpoch
         lastRemoval = now
-        keepsUpSince = nil
-        missing = nil
+        caughtUpSince = nil
+        pendingCommit = nil
     }
 
     /// Records that the high watermark is now `end`, while the follower is at `matchOffset`.
-    mutating func committed(to end: Offset, matchOffset: Offset, now: MonotonicTime) {
-        if missing == nil, matchOffset < end { missing = (end, now) }
+    mutating func highWatermarkAdvanced(to end: Offset, matchOffset: Offset, now: MonotonicTime) {
+        if pendingCommit == nil, matchOffset < end { pendingCommit = (end, now) }
     }
 
     /// Records a fetch that shows the follower at `matchOffset`.
     mutating func recordFetch(
         matchOffset: Offset, highWatermark: Offset, limit: Duration, now: MonotonicTime
     ) {
-        if let missing {
-            if now - missing.since > limit { keepsUpSince = nil }
-            guard matchOffset >= missing.end else { return }
+        if let pendingCommit {
+            if now - pendingCommit.since > limit { caughtUpSince = nil }
+            guard matchOffset >= pendingCommit.end else { return }
         }
-        missing = matchOffset < highWatermark ? (highWatermark, now) : nil
-        if keepsUpSince == nil { keepsUpSince = now }
+        pendingCommit = matchOffset < highWatermark ? (highWatermark, now) : nil
+        if caughtUpSince == nil { caughtUpSince = now }
     }
 
     /// Returns when the probation ends if the follower continues to keep up.
     func end(limit: Duration) -> MonotonicTime? {
         let multiplier = min(1 << Int64(min(max(removals - 1, 0), 30)), Self.maxMultiplier)
-        return keepsUpSince.map { $0 + limit * Int(multiplier) }
+        return caughtUpSince.map { $0 + limit * Int(multiplier) }
     }
 }

@@ -40,11 +40,11 @@ package struct TombstonePurgeGuard: Sendable {
         var follower = Follower(
             brokerEpoch: fetch.brokerEpoch, position: fetch.position, advancedAt: now)
         // A restart may have changed the follower's disk, and a truncation its log.
-        if let known = followers[fetch.follower], known.brokerEpoch == fetch.brokerEpoch,
-            known.position <= fetch.position
+        if let previous = followers[fetch.follower], previous.brokerEpoch == fetch.brokerEpoch,
+            previous.position <= fetch.position
         {
-            if known.position == fetch.position { follower.advancedAt = known.advancedAt }
-            if let end = known.copiedEnd, fetch.position <= end { follower.copiedEnd = end }
+            if previous.position == fetch.position { follower.advancedAt = previous.advancedAt }
+            if let end = previous.copiedEnd, fetch.position <= end { follower.copiedEnd = end }
         }
         let isEmpty =
             fetch.lastFetchedEpoch == .none && fetch.position <= fetch.logStartOffset ?? 0

@@ -19,15 +19,15 @@ struct WaitingWrites: Sendable {
     private var marks: [Mark] = []
     private static let maxMarks = 16
     /// The time base of the marks, which advances only during `check`.
-    private var clock = MonotonicTime.zero
+    private var runningTime = MonotonicTime.zero
     private var lastCheck = MonotonicTime.zero
     /// The one write whose time to reach the majority is being measured.
     private var sample: (end: Offset, since: MonotonicTime)?
     /// The result of the last measurement.
-    private var usualWait = Duration.zero
+    private var majorityLatency = Duration.zero
 
     /// Records that a write now waits for the records below `end` to be committed.
-    mutating func awaited(to end: Offset, now: MonotonicTime) {
+    mutating func recordPendingWrite(to end: Offset, now: MonotonicTime) {
         if sample == nil { sample = (end, now) }
     }
 
@@ -35,28 +35,28 @@ struct WaitingWrites: Sendable {
     ///   - end: the offset that the majority has reached; `nil` if no write waits or no follower is removable.
     ///   - limit: how long a write may wait.
     mutating func check(
-        heldByMost end: Offset?, highWatermark: Offset, limit: Duration, now: MonotonicTime
+        majorityMatchOffset end: Offset?, highWatermark: Offset, limit: Duration, now: MonotonicTime
     ) {
         if let sample, sample.end <= max(end ?? highWatermark, highWatermark) {
-            usualWait = now - sample.since
+            majorityLatency = now - sample.since
             self.sample = nil
         }
         guard let end, end > highWatermark else { return clear() }
         // A longer gap between two checks means that the leader was paused.
         let gap = max(0, min((now - lastCheck).nanoseconds, limit.nanoseconds / 2))
-        clock.nanoseconds += gap
+        runningTime.nanoseconds += gap
         lastCheck = now
         if let first = marks.first, first.end <= highWatermark {
             marks.removeAll { $0.end <= highWatermark }
         }
         if let last = marks.last {
             guard end > last.end, marks.count < Self.maxMarks,
-                clock.nanoseconds - last.time.nanoseconds >= limit.nanoseconds / 8
+                runningTime.nanoseconds - last.time.nanoseconds >= limit.nanoseconds / 8
             else { return }
         }
         // Allow twice the majority's time, with a cap: the majority may have been paused and have recovered.
-        let timeout = max(limit, min(usualWait * 2, limit * 8))
-        marks.append(Mark(end: end, time: clock, timeout: timeout))
+        let timeout = max(limit, min(majorityLatency * 2, limit * 8))
+        marks.append(Mark(end: end, time: runningTime, timeout: timeout))
     }
 
     mutating func clear() {
@@ -65,15 +65,17 @@ struct WaitingWrites: Sendable {
 
     /// The offset that was overdue at the last check; a follower below it is delaying writes.
     var overdueEnd: Offset? {
-        guard let oldest = marks.first, clock - oldest.time > oldest.timeout else { return nil }
+        guard let oldest = marks.first, runningTime - oldest.time > oldest.timeout else {
+            return nil
+        }
         return oldest.end
     }
 
     /// Returns when to check next, early enough that the gap does not count as a pause.
     func nextCheck(limit: Duration) -> MonotonicTime? {
         guard let oldest = marks.first else { return nil }
-        let left = (oldest.timeout - (clock - oldest.time)).nanoseconds + 1
-        let pause = max(1, limit.nanoseconds / 4)
-        return lastCheck + .nanoseconds(left > 0 ? min(left, pause) : pause)
+        let left = (oldest.timeout - (runningTime - oldest.time)).nanoseconds + 1
+        let maxInterval = max(1, limit.nanoseconds / 4)
+        return lastCheck + .nanoseconds(left > 0 ? min(left, maxInterval) : maxInterval)
     }
 }

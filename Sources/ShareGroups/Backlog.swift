@@ -32,7 +32,7 @@ struct Backlog: Sendable {
     ///
     /// SG1: only the first entry of a key can be ready. An acquired entry is listed as `~offset`, which is negative, so
     /// it stays first even when an earlier record of its key is redelivered.
-    private var keys = OffsetIndex()
+    private var keyIndex = OffsetIndex()
     private var records: [Offset: Record] = [:]
 
     private(set) var cachedBytes = 0
@@ -93,9 +93,9 @@ struct Backlog: Sendable {
     /// Rebuilds the indexes if the setting changes.
     mutating func order(byKey isOn: Bool) {
         guard isOn != isOrderedByKey else { return }
-        (isOrderedByKey, keys, ready, readyBytes) = (isOn, OffsetIndex(), OffsetIndex(), 0)
+        (isOrderedByKey, keyIndex, ready, readyBytes) = (isOn, OffsetIndex(), OffsetIndex(), 0)
         let all = entries()
-        for entry in all { if let item = keyItem(of: entry) { keys.set(item, isMember: true) } }
+        for entry in all { if let item = keyItem(of: entry) { keyIndex.set(item, isMember: true) } }
         for entry in all where isReady(entry) { setReady(entry, true) }
     }
 
@@ -122,14 +122,14 @@ struct Backlog: Sendable {
     var firstReady: Offset? {
         // A record with an unknown key may share it with any later record, so it blocks them.
         guard let first = ready.first, first.rank == Self.cached,
-            first.offset < keys.firstOffset(rank: BacklogEntry.unknownKey) ?? .max
+            first.offset < keyIndex.firstOffset(rank: BacklogEntry.unknownKey) ?? .max
         else { return nil }
         return Offset(first.offset)
     }
 
     /// The first record that must be fetched before it, or later ones, can be delivered.
-    var firstMissing: Offset? {
-        let unknown = keys.firstOffset(rank: BacklogEntry.unknownKey).map { max($0, ~$0) }
+    var firstOffsetToRefetch: Offset? {
+        let unknown = keyIndex.firstOffset(rank: BacklogEntry.unknownKey).map { max($0, ~$0) }
         return [unknown, ready.firstOffset(rank: Self.uncached)].compactMap { $0 }.min()
             .map { Offset($0) }
     }
@@ -138,8 +138,8 @@ struct Backlog: Sendable {
     var firstDead: BacklogEntry? { dead.first.flatMap { self[Offset($0.offset)] } }
 
     /// Returns whether another record is blocked by this acquired one.
-    func hasSuccessor(_ entry: BacklogEntry) -> Bool {
-        keyItem(of: entry).flatMap { keys.firstOffset(rank: $0.rank, from: 0) } != nil
+    func blocksLaterRecord(_ entry: BacklogEntry) -> Bool {
+        keyItem(of: entry).flatMap { keyIndex.firstOffset(rank: $0.rank, from: 0) } != nil
     }
 
     /// Ends the delay of at most `limit` records that are due.
@@ -248,7 +248,7 @@ struct Backlog: Sendable {
         guard entry.isAvailable, entry.dueAt <= 0 else { return false }
         guard let item = keyItem(of: entry) else { return true }
         return item.rank != BacklogEntry.unknownKey
-            && keys.firstOffset(rank: item.rank) == item.offset
+            && keyIndex.firstOffset(rank: item.rank) == item.offset
     }
 
     private mutating func setReady(_ entry: BacklogEntry, _ isMember: Bool) {
@@ -256,11 +256,11 @@ struct Backlog: Sendable {
         readyBytes += isMember ? Int(entry.cachedBytes) : -Int(entry.cachedBytes)
     }
 
-    /// Updates `keys`, and moves readiness if the key's first entry changes.
+    /// Updates `keyIndex`, and moves readiness if the key's first entry changes.
     private mutating func setKey(_ item: Item, isMember: Bool) {
-        let before = keys.firstOffset(rank: item.rank)
-        keys.set(item, isMember: isMember)
-        let after = keys.firstOffset(rank: item.rank)
+        let before = keyIndex.firstOffset(rank: item.rank)
+        keyIndex.set(item, isMember: isMember)
+        let after = keyIndex.firstOffset(rank: item.rank)
         guard before != after else { return }
         for case let offset? in [before, after] {
             if let entry = self[Offset(offset)] { setReady(entry, isReady(entry)) }

@@ -42,30 +42,30 @@ package struct ShareGroup: Sendable {
     private var recordBytes = 0
     package private(set) var partitions: [TopicPartition: SharePartition] = [:]
     /// Oldest first.
-    var waiting: [ParkedRequest] = []
+    var parkedRequests: [ParkedRequest] = []
     /// The partitions with changes to persist.
-    var changed: Set<TopicPartition> = []
+    var changedPartitions: Set<TopicPartition> = []
     private var summaries: [TopicPartition: Summary] = [:]
     /// The partitions changed since the last `finishStep`.
-    private var toAdvance: Set<TopicPartition> = []
+    private var partitionsToAdvance: Set<TopicPartition> = []
     /// The partitions with reads completed since the last `finishStep`.
-    private var justRead: Set<TopicPartition> = []
+    private var partitionsWithCompletedReads: Set<TopicPartition> = []
     /// The offset of each read in flight.
     private var pendingReads: [ReadKey: Offset] = [:]
     private var readFailures: [ReadKey: RepeatedFailure] = [:]
     /// When to check next whether retention has deleted the backlog of a full partition.
-    private var probeAt = MonotonicTime.zero
+    private var nextBoundsCheck = MonotonicTime.zero
     /// The start position requested by the last consumer that asked for a partition new to the group.
     private var consumersStartAtEnd = false
     /// Rotates the partition that is served first.
     private var rotation = 0
     /// When cached records are dropped, unless a consumer polls first.
-    private var idleAt = MonotonicTime.distantFuture
+    private var cacheEvictionTime = MonotonicTime.distantFuture
 
     /// The estimated memory of a group, a share-partition or a pending read (X5).
-    static let unitBytes = 2_048
-    private static let idleTime = Duration.seconds(60)
-    private static let probeInterval = Duration.seconds(10)
+    static let entityFootprint = 2_048
+    private static let cacheIdleTimeout = Duration.seconds(60)
+    private static let boundsCheckInterval = Duration.seconds(10)
     /// A read that has not failed again for this long is considered abandoned.
     private static let failureLifetime = Duration.seconds(60)
 
@@ -74,13 +74,13 @@ package struct ShareGroup: Sendable {
     }
 
     var footprint: Int {
-        (1 + partitions.count + pendingReads.count) * Self.unitBytes + recordBytes
+        (1 + partitions.count + pendingReads.count) * Self.entityFootprint + recordBytes
     }
 
     /// The consumers that hold or wait for records.
     package var consumers: [String] {
         let holding = partitions.values.flatMap { $0.backlog.acquired.compactMap(\.consumer) }
-        return Set(holding + waiting.map(\.request.consumer)).sorted()
+        return Set(holding + parkedRequests.map(\.request.consumer)).sorted()
     }
 
     /// - Throws: `NON_EMPTY_GROUP` if the group has consumers.
@@ -113,7 +113,7 @@ package struct ShareGroup: Sendable {
     ///
     /// Reads shrink as the owner's quota fills, so the group keeps making progress with smaller caches. The threshold
     /// is well above the default per-principal limit, so one principal cannot slow down others.
-    private func readBytes(_ limits: ShareGroupLimits) -> Int {
+    private func maxReadBytes(_ limits: ShareGroupLimits) -> Int {
         let usual = min(256 << 10, (8 << 20) / max(1, partitions.count))
         return max(1 << 10, limits.isOverQuota ? 0 : limits.utilization >= 0.8 ? usual / 16 : usual)
     }
@@ -128,7 +128,7 @@ package struct ShareGroup: Sendable {
 
     mutating func add(_ partition: SharePartition, for id: TopicPartition) {
         partitions[id] = partition
-        change(id) { [settings] in $0.backlog.order(byKey: settings.isOrderedByKey) }
+        updatePartition(id) { [settings] in $0.backlog.order(byKey: settings.isOrderedByKey) }
     }
 
     /// Removes a share-partition.
@@ -141,7 +141,7 @@ package struct ShareGroup: Sendable {
         let summary = summaries.removeValue(forKey: id)
         unfinishedCount -= summary?.unfinishedCount ?? 0
         recordBytes -= summary?.recordBytes ?? 0
-        changed.remove(id)
+        changedPartitions.remove(id)
         // A read that waits at the end of the log must not delay a successor that starts earlier.
         pendingReads[ReadKey(partition: id, kind: .ahead)] = nil
         return (key.header(nil), slots.map { key.page($0, nil) })
@@ -161,33 +161,33 @@ package struct ShareGroup: Sendable {
 
     mutating func takeRecords(usesPages: Bool) -> [StoredRecord] {
         var records: [StoredRecord] = []
-        for id in changed.sorted() {
+        for id in changedPartitions.sorted() {
             let key = ShareGroupRecord.Key(group: name, id: id)
             records += partitions[id]?.takeRecords(key, usesPages: usesPages) ?? []
         }
-        changed = []
+        changedPartitions = []
         return records
     }
 
     /// - Returns: `nil` if the group has no such share-partition.
     @discardableResult
-    mutating func change<Result>(
+    mutating func updatePartition<Result>(
         _ id: TopicPartition, _ body: (inout SharePartition) -> Result
     ) -> Result? {
         guard let index = partitions.index(forKey: id) else { return nil }
         let result = body(&partitions.values[index])
-        if partitions.values[index].hasChanged { changed.insert(id) }
+        if partitions.values[index].hasChanged { changedPartitions.insert(id) }
         partitions.values[index].hasChanged = false
         let summary = Summary(partitions.values[index])
         let old = summaries.updateValue(summary, forKey: id)
         unfinishedCount += summary.unfinishedCount - (old?.unfinishedCount ?? 0)
         recordBytes += summary.recordBytes - (old?.recordBytes ?? 0)
-        toAdvance.insert(id)
+        partitionsToAdvance.insert(id)
         return result
     }
 
-    mutating func changeAll(_ body: (inout SharePartition) -> Void) {
-        for id in Array(partitions.keys) { change(id, body) }
+    mutating func updateAllPartitions(_ body: (inout SharePartition) -> Void) {
+        for id in Array(partitions.keys) { updatePartition(id, body) }
     }
 
     mutating func completeRead(
@@ -198,7 +198,7 @@ package struct ShareGroup: Sendable {
         // Expected race: the partition was restarted, and a read at its new offset is in flight.
         if pendingReads[key] == read.offset { pendingReads[key] = nil }
         // A dead record may be waiting for this read, whatever its outcome, even while no consumer polls.
-        if read.kind == .refetch { toAdvance.insert(read.partition) }
+        if read.kind == .refetch { partitionsToAdvance.insert(read.partition) }
         let earlier = readFailures.removeValue(forKey: key)
         switch outcome {
         case .timedOut:
@@ -209,13 +209,15 @@ package struct ShareGroup: Sendable {
                 reason, at: time.now, after: isRepeated ? earlier : nil)
         case .records(var records, var end):
             // The read may have started long before the quota filled.
-            if limits.isOverQuota, records.count > 1, read.maxBytes > readBytes(limits) {
+            if limits.isOverQuota, records.count > 1, read.maxBytes > maxReadBytes(limits) {
                 (records, end) = ([records[0]], records[1].offset)
             }
-            change(read.partition) { $0.addRead(records, of: read, to: end, limits, at: time) }
-            justRead.insert(read.partition)
+            updatePartition(read.partition) {
+                $0.addFetched(records, of: read, to: end, limits, at: time)
+            }
+            partitionsWithCompletedReads.insert(read.partition)
         case .bounds(let start, let end) where partitions[read.partition] != nil:
-            change(read.partition) { $0.clamp(into: start, end, readAt: read.offset) }
+            updatePartition(read.partition) { $0.clamp(into: start, end, readAt: read.offset) }
         case .bounds(let start, let end):
             guard read.kind == .bounds else { return }
             initializePartition(
@@ -233,28 +235,28 @@ package struct ShareGroup: Sendable {
     )
         -> MonotonicTime
     {
-        if waiting.isEmpty, time.now >= idleAt {
-            idleAt = .distantFuture
-            changeAll { $0.backlog.evict(beyond: 0) }
+        if parkedRequests.isEmpty, time.now >= cacheEvictionTime {
+            cacheEvictionTime = .distantFuture
+            updateAllPartitions { $0.backlog.evict(beyond: 0) }
             readFailures = readFailures.filter { time.now < $1.latest + Self.failureLifetime }
         }
         for (id, summary) in summaries
         where summary.nextLockExpiry <= time.now || summary.dueTime <= time.wallClock {
-            toAdvance.insert(id)
+            partitionsToAdvance.insert(id)
         }
-        for id in toAdvance.sorted() { advance(id, to: time, limits, &output) }
-        if !waiting.isEmpty { serveParkedRequests(at: time, limits, &output) }
+        for id in partitionsToAdvance.sorted() { advance(id, to: time, limits, &output) }
+        if !parkedRequests.isEmpty { serveParkedRequests(at: time, limits, &output) }
         // Keep searching for a ready record between the requests of consumers that poll without waiting.
-        if idleAt != .distantFuture {
-            for id in justRead.sorted() where partitions[id] != nil {
+        if cacheEvictionTime != .distantFuture {
+            for id in partitionsWithCompletedReads.sorted() where partitions[id] != nil {
                 startReads(id, limits, &output)
             }
         }
-        (toAdvance, justRead) = ([], [])
-        var next = waiting.reduce(idleAt) { min($0, $1.until) }
+        (partitionsToAdvance, partitionsWithCompletedReads) = ([], [])
+        var next = parkedRequests.reduce(cacheEvictionTime) { min($0, $1.until) }
         for summary in summaries.values {
             next = min(next, summary.nextLockExpiry)
-            guard !waiting.isEmpty, summary.dueTime != .max else { continue }
+            guard !parkedRequests.isEmpty, summary.dueTime != .max else { continue }
             // The wall clock may jump, so recheck within a second.
             let wait = min(1_000, max(0, summary.dueTime - max(0, time.wallClock)))
             next = min(next, time.now + .milliseconds(wait))
@@ -268,7 +270,7 @@ package struct ShareGroup: Sendable {
     ) {
         let (name, settings) = (name, settings)
         var missing: Offset?
-        change(id) { partition in
+        updatePartition(id) { partition in
             partition.advance(to: time, settings)
             missing = partition.startDeadLetters(settings) { record, deliveries, reason in
                 output.deadLetters.append(
@@ -283,15 +285,15 @@ package struct ShareGroup: Sendable {
     private mutating func serveParkedRequests(
         at time: CoordinatorTime, _ limits: ShareGroupLimits, _ output: inout ShareGroupOutput
     ) {
-        idleAt = time.now + Self.idleTime
+        cacheEvictionTime = time.now + Self.cacheIdleTimeout
         // Most consumers request the same partitions, so check an empty set of them only once.
-        var wanted: [[TopicPartition]] = []
+        var requested: [[TopicPartition]] = []
         var empty: [TopicPartition]?
         var remaining: [ParkedRequest] = []
-        for parked in waiting {
+        for parked in parkedRequests {
             let partitions = parked.request.partitions
-            if wanted.last != partitions {
-                wanted.append(partitions)
+            if requested.last != partitions {
+                requested.append(partitions)
                 if partitions.contains(where: { self.partitions[$0] == nil }) {
                     consumersStartAtEnd = parked.request.startsAtEnd
                 }
@@ -306,11 +308,11 @@ package struct ShareGroup: Sendable {
                 output.responses.append((parked.call, .success(acquired)))
             }
         }
-        waiting = remaining
-        for id in wanted.joined() { startReads(id, limits, &output) }
-        guard time.now >= probeAt else { return }
-        probeAt = time.now + Self.probeInterval
-        for id in wanted.joined() where partitions[id]?.isFull(limits) == true {
+        parkedRequests = remaining
+        for id in requested.joined() { startReads(id, limits, &output) }
+        guard time.now >= nextBoundsCheck else { return }
+        nextBoundsCheck = time.now + Self.boundsCheckInterval
+        for id in requested.joined() where partitions[id]?.isFull(limits) == true {
             read(id, .bounds, at: 0, limits, &output)
         }
     }
@@ -319,7 +321,8 @@ package struct ShareGroup: Sendable {
         _ id: TopicPartition, _ limits: ShareGroupLimits, _ output: inout ShareGroupOutput
     ) {
         guard
-            let (refetch, ahead) = partitions[id]?.neededReads(limits, maxBytes: readBytes(limits))
+            let (refetch, ahead) = partitions[id]?.neededReads(
+                limits, maxBytes: maxReadBytes(limits))
         else {
             if !limits.isOverQuota { read(id, .bounds, at: 0, limits, &output) }
             return
@@ -338,7 +341,7 @@ package struct ShareGroup: Sendable {
         rotation = (rotation + 1) % max(1, request.partitions.count)
         for id in request.partitions.dropFirst(rotation) + request.partitions.prefix(rotation)
         where summaries[id]?.hasAvailableRecords == true {
-            change(id) { partition in
+            updatePartition(id) { partition in
                 while deliveries.count < limit, let record = partition.nextRecord {
                     bytes += record.size
                     guard deliveries.isEmpty || bytes <= AcquireRequest.limits.bytes else { return }
@@ -363,7 +366,8 @@ package struct ShareGroup: Sendable {
         pendingReads[key] = offset
         output.reads.append(
             ShareGroupRead(
-                group: name, partition: id, kind: kind, offset: offset, maxBytes: readBytes(limits))
+                group: name, partition: id, kind: kind, offset: offset,
+                maxBytes: maxReadBytes(limits))
         )
     }
 }

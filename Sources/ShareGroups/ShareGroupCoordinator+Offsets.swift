@@ -17,10 +17,10 @@ extension ShareGroupCoordinator {
         let new = kept.map(\.key).filter { groups[group]?.partitions[$0] == nil }
         try createIfNeeded(group, reading: new, by: caller)
         removePartitions(of: group) { starts[$0] ?? 0 < 0 }
-        let written = change(group) { shareGroup in
+        let written = updateGroup(group) { shareGroup in
             kept.flatMap { shareGroup.restart($0.key, at: $0.value) }
         }
-        records += (written ?? []).map { [$0] }
+        pendingRecords += (written ?? []).map { [$0] }
     }
 
     /// Removes the share-partitions of these topics.
@@ -34,7 +34,8 @@ extension ShareGroupCoordinator {
     mutating func removePartitions(of group: String, where isRemoved: (TopicPartition) -> Bool) {
         let ids = groups[group]?.partitions.keys.filter(isRemoved) ?? []
         guard !ids.isEmpty else { return }
-        let removed = change(group) { shareGroup in ids.sorted().map { shareGroup.remove($0) } }
-        for (header, pages) in removed ?? [] { records += ([header] + pages).map { [$0] } }
+        let removed = updateGroup(group) { shareGroup in ids.sorted().map { shareGroup.remove($0) }
+        }
+        for (header, pages) in removed ?? [] { pendingRecords += ([header] + pages).map { [$0] } }
     }
 }

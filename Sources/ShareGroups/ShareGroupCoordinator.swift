@@ -16,13 +16,13 @@ package struct ShareGroupCoordinator: Sendable {
     private var deadlines = Deadlines<String>()
     private var output = ShareGroupOutput()
     private var activeGroups: Set<String> = []
-    /// The groups with changes to persist; `records` is written before them.
-    private var changed: Set<String> = []
-    var records: [[StoredRecord]] = []
+    /// The groups with changes to persist; `pendingRecords` is written before them.
+    private var changedGroups: Set<String> = []
+    var pendingRecords: [[StoredRecord]] = []
     private var limits = ShareGroupLimits()
     private var accounts: StateAccounts
     /// Empty after `finishLoading`.
-    private var stored: [ShareGroupRecord.Key: SharePartition.Stored] = [:]
+    private var replayedPartitions: [ShareGroupRecord.Key: SharePartition.Stored] = [:]
     /// Summed over all groups.
     package private(set) var unfinishedCount = 0
 
@@ -37,10 +37,11 @@ package struct ShareGroupCoordinator: Sendable {
     /// Sets the limits for the following steps.
     ///
     /// - Parameters:
-    ///   - pages: whether every broker can read pages; once true, it stays true.
-    ///   - growth: whether the broker is below its limit on unfinished records.
-    package mutating func allow(pages: Bool, growth: Bool) {
-        limits = ShareGroupLimits(usesPages: limits.usesPages || pages, hasCapacity: growth)
+    ///   - usesPages: whether every broker can read pages; once true, it stays true.
+    ///   - hasCapacity: whether the broker is below its limit on unfinished records.
+    package mutating func setLimits(usesPages: Bool, hasCapacity: Bool) {
+        limits = ShareGroupLimits(
+            usesPages: limits.usesPages || usesPages, hasCapacity: hasCapacity)
     }
 
     // MARK: The log
@@ -57,26 +58,26 @@ package struct ShareGroupCoordinator: Sendable {
         case .settings(let group, let settings?):
             groups[group, default: ShareGroup(name: group)].settings = settings
             accounts.setOwner(record.owner, of: group)
-            accounts.charge(ShareGroup.unitBytes, for: group)
-        case .header(let key, let header): stored[key, default: .init()].header = header
+            accounts.charge(ShareGroup.entityFootprint, for: group)
+        case .header(let key, let header): replayedPartitions[key, default: .init()].header = header
         case .page(let key, let slot, let entries):
             // This broker's metadata may be older than the previous coordinator's.
             limits.usesPages = true
-            stored[key, default: .init()].pages[slot] = entries
+            replayedPartitions[key, default: .init()].pages[slot] = entries
         }
     }
 
     /// Builds the replayed groups; acquired records stay acquired for a full lock duration.
     package mutating func finishLoading(at time: CoordinatorTime) {
-        for key in stored.keys.sorted(by: { ($0.group, $0.id) < ($1.group, $1.id) }) {
-            guard let state = stored.removeValue(forKey: key) else { continue }
+        for key in replayedPartitions.keys.sorted(by: { ($0.group, $0.id) < ($1.group, $1.id) }) {
+            guard let state = replayedPartitions.removeValue(forKey: key) else { continue }
             guard let header = state.header else {
                 // A coordinator failed while removing the partition, or before writing its first header.
-                records += state.pages.keys.sorted().map { [key.page($0, nil)] }
+                pendingRecords += state.pages.keys.sorted().map { [key.page($0, nil)] }
                 continue
             }
             if groups[key.group] == nil { groups[key.group] = ShareGroup(name: key.group) }
-            change(key.group) { shareGroup in
+            updateGroup(key.group) { shareGroup in
                 let partition = SharePartition(
                     restoring: header, pages: state.pages, shareGroup.settings, at: time)
                 shareGroup.add(partition, for: key.id)
@@ -85,19 +86,19 @@ package struct ShareGroupCoordinator: Sendable {
     }
 
     /// Whether `takeRecords` would return records.
-    package var hasChanged: Bool { !changed.isEmpty || !records.isEmpty }
+    package var hasChanged: Bool { !changedGroups.isEmpty || !pendingRecords.isEmpty }
 
     /// Returns the records to write for all steps so far, in order, with each changed page once.
     ///
     /// Each inner list must be written in a single batch.
     package mutating func takeRecords() -> [[StoredRecord]] {
-        for group in changed.sorted() {
+        for group in changedGroups.sorted() {
             let new = groups[group]?.takeRecords(usesPages: limits.usesPages) ?? []
-            records += new.map { [$0] }
+            pendingRecords += new.map { [$0] }
         }
-        changed = []
-        defer { records = [] }
-        return records
+        changedGroups = []
+        defer { pendingRecords = [] }
+        return pendingRecords
     }
 
     /// Serves parked requests and returns the output of all steps so far.
@@ -106,7 +107,7 @@ package struct ShareGroupCoordinator: Sendable {
         self.output = ShareGroupOutput()
         for group in activeGroups.sorted() {
             let limits = limits(of: group)
-            guard let next = change(group, { $0.finishStep(at: time, limits, &output) }) else {
+            guard let next = updateGroup(group, { $0.finishStep(at: time, limits, &output) }) else {
                 continue
             }
             if next == .distantFuture {
@@ -134,8 +135,8 @@ package struct ShareGroupCoordinator: Sendable {
         } catch {
             return output.responses.append((call, .failure(error)))
         }
-        change(group) {
-            $0.waiting.append(
+        updateGroup(group) {
+            $0.parkedRequests.append(
                 ShareGroup.ParkedRequest(
                     request: request, call: call, until: time.now + request.maxWait))
         }
@@ -143,40 +144,42 @@ package struct ShareGroupCoordinator: Sendable {
 
     /// Cancels a parked request, which gets an empty response.
     package mutating func cancel(_ call: PendingRequestID, in group: String) {
-        guard let index = groups[group]?.waiting.firstIndex(where: { $0.call == call }) else {
+        guard let index = groups[group]?.parkedRequests.firstIndex(where: { $0.call == call })
+        else {
             return
         }
-        groups[group]?.waiting.remove(at: index)
+        groups[group]?.parkedRequests.remove(at: index)
         output.responses.append((call, .success(AcquireResponse(lockDuration: .zero))))
     }
 
     /// Applies a consumer's acknowledgements.
     ///
-    /// - Parameter leaves: whether the consumer leaves a partition, which releases its remaining records there.
+    /// - Parameter isLeaving: whether the consumer leaves a partition, which releases its remaining records there.
     /// - Returns: the error, if any, for each acknowledgement.
     package mutating func acknowledge(
         _ acknowledgements: [(
             partition: TopicPartition, offsets: Range<Offset>, type: AcknowledgeType
         )],
-        by consumer: String, leaves: ((TopicPartition) -> Bool)? = nil, in group: String,
+        by consumer: String, isLeaving: ((TopicPartition) -> Bool)? = nil, in group: String,
         at time: CoordinatorTime
     ) throws(Failure) -> [Failure?] {
         try Self.check(consumer: consumer)
-        for waiting in groups[group]?.waiting ?? [] where waiting.request.consumer == consumer {
-            if let leaves, waiting.request.partitions.allSatisfy(leaves) {
-                cancel(waiting.call, in: group)
+        for parked in groups[group]?.parkedRequests ?? [] where parked.request.consumer == consumer
+        {
+            if let isLeaving, parked.request.partitions.allSatisfy(isLeaving) {
+                cancel(parked.call, in: group)
             }
         }
-        let applied = change(group) { shareGroup in
+        let applied = updateGroup(group) { shareGroup in
             let settings = shareGroup.settings
             let applied = acknowledgements.map { id, offsets, type in
-                shareGroup.change(id) {
+                shareGroup.updatePartition(id) {
                     $0.acknowledge(type, to: offsets, by: consumer, settings, at: time)
                 }
                     == true
             }
-            for id in leaves.map({ shareGroup.partitions.keys.filter($0) }) ?? [] {
-                shareGroup.change(id) { $0.releaseAll(of: consumer, settings, at: time) }
+            for id in isLeaving.map({ shareGroup.partitions.keys.filter($0) }) ?? [] {
+                shareGroup.updatePartition(id) { $0.releaseAll(of: consumer, settings, at: time) }
             }
             return applied
         }
@@ -209,9 +212,9 @@ package struct ShareGroupCoordinator: Sendable {
         try settings.validate()
         try createIfNeeded(group, reading: [], by: caller)
         store(settings, of: group)
-        change(group) { shareGroup in
+        updateGroup(group) { shareGroup in
             shareGroup.settings = settings
-            shareGroup.changeAll { $0.backlog.order(byKey: settings.isOrderedByKey) }
+            shareGroup.updateAllPartitions { $0.backlog.order(byKey: settings.isOrderedByKey) }
         }
         return settings
     }
@@ -226,8 +229,8 @@ package struct ShareGroupCoordinator: Sendable {
             throw Failure(.invalidRequest, "offsets must not be negative")
         }
         _ = try shareGroup(group)
-        let isDone = change(group) { [limits = limits(of: group)] shareGroup in
-            shareGroup.change(id) { partition in
+        let isDone = updateGroup(group) { [limits = limits(of: group)] shareGroup in
+            shareGroup.updatePartition(id) { partition in
                 offsets.allSatisfy { partition.redeliver($0, limits) }
             }
                 ?? true
@@ -245,8 +248,8 @@ package struct ShareGroupCoordinator: Sendable {
         try shareGroup.checkEmpty()
         unfinishedCount -= shareGroup.unfinishedCount
         let removed = shareGroup.partitions.keys.sorted().map { shareGroup.remove($0) }
-        records.append(removed.map(\.header) + [ShareGroupRecord.stored(nil, of: group)])
-        records += removed.flatMap(\.pages).map { [$0] }
+        pendingRecords.append(removed.map(\.header) + [ShareGroupRecord.stored(nil, of: group)])
+        pendingRecords += removed.flatMap(\.pages).map { [$0] }
         groups[group] = nil
         accounts.charge(0, for: group)
         deadlines.cancel(group)
@@ -280,7 +283,8 @@ package struct ShareGroupCoordinator: Sendable {
         guard !partitions.contains(where: { groups[group]?.partitions[$0] != nil }) else { return }
         let (isNew, owner) = (groups[group] == nil, accounts.owner(of: group))
         try accounts.admit(
-            (2 * partitions.count + (isNew ? 1 : 0)) * ShareGroup.unitBytes, to: group, by: caller,
+            (2 * partitions.count + (isNew ? 1 : 0)) * ShareGroup.entityFootprint, to: group,
+            by: caller,
             isNew: isNew, else: .groupMaxSizeReached)
         if isNew { groups[group] = ShareGroup(name: group) }
         guard isNew || accounts.owner(of: group) != owner else { return }
@@ -290,7 +294,7 @@ package struct ShareGroupCoordinator: Sendable {
     /// Writes a group's settings record, which also stores its owner.
     private mutating func store(_ settings: ShareGroupSettings, of group: String) {
         let record = ShareGroupRecord.stored(settings, of: group)
-        records.append([record.owned(by: accounts.owner(of: group))])
+        pendingRecords.append([record.owned(by: accounts.owner(of: group))])
     }
 
     private func limits(of group: String) -> ShareGroupLimits {
@@ -304,17 +308,17 @@ package struct ShareGroupCoordinator: Sendable {
     package mutating func completeRead(
         _ outcome: ShareGroupRead.Outcome, of read: ShareGroupRead, at time: CoordinatorTime
     ) {
-        change(read.group) { [limits = limits(of: read.group)] in
+        updateGroup(read.group) { [limits = limits(of: read.group)] in
             $0.completeRead(outcome, of: read, limits, at: time)
         }
     }
 
     /// Records why a dead letter was not written; `completeDeadLetter` follows when it is time to retry.
-    package mutating func failedToWrite(
+    package mutating func recordDeadLetterFailure(
         _ letter: DeadLetter, reason: String, at time: CoordinatorTime
     ) {
-        change(letter.group) { shareGroup in
-            shareGroup.change(letter.partition) {
+        updateGroup(letter.group) { shareGroup in
+            shareGroup.updatePartition(letter.partition) {
                 $0.deadLetterFailure = RepeatedFailure(
                     reason, at: time.now, after: $0.deadLetterFailure)
             }
@@ -323,8 +327,8 @@ package struct ShareGroupCoordinator: Sendable {
 
     /// - Parameter isWritten: if false, the letter is emitted again, for the dead-letter topic configured by then.
     package mutating func completeDeadLetter(_ letter: DeadLetter, isWritten: Bool) {
-        change(letter.group) { shareGroup in
-            shareGroup.change(letter.partition) {
+        updateGroup(letter.group) { shareGroup in
+            shareGroup.updatePartition(letter.partition) {
                 $0.completeDeadLetter(at: letter.record.offset, isWritten: isWritten)
             }
         }
@@ -338,13 +342,13 @@ package struct ShareGroupCoordinator: Sendable {
         where groups[group]?.partitions.keys.contains(where: { $0.topic == new.first?.topic })
             == true
         {
-            let growth = new.count * ShareGroup.unitBytes
+            let growth = new.count * ShareGroup.entityFootprint
             guard
                 (try? accounts.admit(
                     growth, to: group, by: nil, mayOverdraw: true, else: .groupMaxSizeReached))
                     != nil
             else { continue }
-            change(group) { shareGroup in
+            updateGroup(group) { shareGroup in
                 for id in new { shareGroup.initializePartition(id, at: 0) }
             }
         }
@@ -362,13 +366,13 @@ package struct ShareGroupCoordinator: Sendable {
 
     package mutating func tick(at time: CoordinatorTime) {
         while let group = deadlines.removeFirst(until: time.now) {
-            change(group) { _ in }
+            updateGroup(group) { _ in }
         }
     }
 
     /// - Returns: `nil` if there is no such group.
     @discardableResult
-    mutating func change<Result>(
+    mutating func updateGroup<Result>(
         _ group: String, _ body: (inout ShareGroup) -> Result
     ) -> Result? {
         guard var shareGroup = groups.removeValue(forKey: group) else { return nil }
@@ -376,7 +380,7 @@ package struct ShareGroupCoordinator: Sendable {
         let result = body(&shareGroup)
         unfinishedCount += shareGroup.unfinishedCount - before
         activeGroups.insert(group)
-        if !shareGroup.changed.isEmpty { changed.insert(group) }
+        if !shareGroup.changedPartitions.isEmpty { changedGroups.insert(group) }
         accounts.charge(shareGroup.footprint, for: group)
         groups[group] = shareGroup
         return result

@@ -35,7 +35,7 @@ package struct ShareGroupSettings: Equatable, Sendable {
     }
 
     func backoff(after deliveries: Int32) -> Duration {
-        Backoff(initial: backoff, limit: Self.maxDuration).pause(after: Int(deliveries))
+        Backoff(initial: backoff, limit: Self.maxDuration).delay(after: Int(deliveries))
     }
 }
 

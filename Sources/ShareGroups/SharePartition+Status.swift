@@ -90,7 +90,7 @@ extension SharePartition {
         for entry in blockedByKeyCount > 0 ? backlog.acquired : [] {
             guard case .acquired(let worker, let since, _) = entry.state,
                 since < time.wallClock - ShareGroupSettings.maxDuration.milliseconds,
-                backlog.hasSuccessor(entry)
+                backlog.blocksLaterRecord(entry)
             else { continue }
             found.append(.heldKey(offset: entry.offset, worker: worker))
             break

@@ -33,7 +33,7 @@ package struct SharePartition: Sendable {
     /// Redelivery may double it, which is the most that releases below metadata level 7 load.
     static let maxInlineEntries = 10_000
     /// With this many unfinished records, reading stops while the group's owner is over quota.
-    private static let backlogOverQuota = 100
+    private static let maxBacklogOverQuota = 100
     /// The maximum number of dead letters in flight.
     private static let maxDeadLetters = 1_000
     /// A delayed record is cached if it is due within this many milliseconds.
@@ -42,7 +42,7 @@ package struct SharePartition: Sendable {
     // MARK: Reads
 
     /// Adds the records that `read` returned, which cover the offsets up to `end`, exclusive.
-    mutating func addRead(
+    mutating func addFetched(
         _ records: [Record], of read: ShareGroupRead, to end: Offset, _ limits: ShareGroupLimits,
         at time: CoordinatorTime
     ) {
@@ -51,7 +51,7 @@ package struct SharePartition: Sendable {
         for entry in backlog.entries(from: read.offset, to: end) {
             rest = rest.drop { $0.offset < entry.offset }
             if let record = rest.first, record.offset == entry.offset {
-                addRead(record, for: entry, isNew: false, at: time)
+                addFetched(record, for: entry, isNew: false, at: time)
             } else {
                 // Removed by compaction.
                 dropDeleted(entry)
@@ -61,7 +61,7 @@ package struct SharePartition: Sendable {
             let new = rest.drop { $0.offset < next }
             let capacity = limits.usesPages ? .max : max(0, Self.maxInlineEntries - backlog.count)
             for record in new.prefix(capacity) {
-                addRead(record, for: BacklogEntry(offset: record.offset), isNew: true, at: time)
+                addFetched(record, for: BacklogEntry(offset: record.offset), isNew: true, at: time)
             }
             next = new.dropFirst(capacity).first?.offset ?? end
         }
@@ -69,7 +69,7 @@ package struct SharePartition: Sendable {
         if limits.usesPages, backlog.changedPages.count > 2 { hasChanged = true }
     }
 
-    private mutating func addRead(
+    private mutating func addFetched(
         _ record: Record, for old: BacklogEntry, isNew: Bool, at time: CoordinatorTime
     ) {
         var entry = old
@@ -123,17 +123,18 @@ package struct SharePartition: Sendable {
     /// Whether a limit keeps the group from reading new records.
     func isFull(_ limits: ShareGroupLimits) -> Bool {
         backlog.count >= Self.guaranteedBacklog && !limits.mayGrow
-            || backlog.count >= Self.backlogOverQuota && limits.isOverQuota
+            || backlog.count >= Self.maxBacklogOverQuota && limits.isOverQuota
     }
 
     /// The estimated memory of the cache and of the guaranteed backlog.
     var recordBytes: Int { backlog.cachedBytes + 100 * min(backlog.count, Self.guaranteedBacklog) }
 
     /// Returns the offsets at which to refetch unfinished records and to read new ones, to keep `maxBytes` ready.
-    func neededReads(_ limits: ShareGroupLimits, maxBytes: Int) -> (again: Offset?, ahead: Offset?)
-    {
+    func neededReads(_ limits: ShareGroupLimits, maxBytes: Int) -> (
+        refetch: Offset?, ahead: Offset?
+    ) {
         let wantsMore = backlog.readyBytes < maxBytes
-        let missing = backlog.firstMissing.flatMap {
+        let missing = backlog.firstOffsetToRefetch.flatMap {
             wantsMore || $0 < backlog.firstReady ?? .max ? $0 : nil
         }
         // A topic with few keys never has many ready records. Read ahead only when none is ready (SG3), or a group that

@@ -1,13 +1,13 @@
 /// Loads the file and index of the active segment, which the first append after a start needs.
 struct AppendSearch: LogSearch {
-    let segmentsAtOnce = 1
+    let segmentsPerColdRead = 1
 
     var failure: LogError? { nil }
 
     func restart(in log: Log) throws(LogError) -> LogRead<Bool> { try log.prepareAppend() }
-    func isWithin(_ log: Log) -> Bool { true }
-    func segmentsEnd(in log: Log, from first: Int) -> Int { log.segments.count }
-    func mayBeIn(_ segment: Segment) -> Bool { true }
+    func isInRange(_ log: Log) -> Bool { true }
+    func endSegmentIndex(in log: Log, from first: Int) -> Int { log.segments.count }
+    func mayHaveResult(_ segment: Segment) -> Bool { true }
     func start(in index: SegmentIndex) -> BatchLocation { index.lastLocation }
 
     func scan(in segment: SegmentReader) throws(LogError) -> Bool? {

@@ -54,7 +54,7 @@ struct EpochCache: Equatable {
     }
 
     /// Returns the start of the first epoch that `newer` adds, or `nil` unless `newer` extends this cache.
-    func firstMissing(of newer: EpochCache) -> Offset? {
+    func firstAddedEpochStart(of newer: EpochCache) -> Offset? {
         guard newer.entries.count > entries.count, newer.entries.starts(with: entries) else {
             return nil
         }
@@ -109,7 +109,7 @@ package enum CheckpointText {
     package static func encode(_ lines: [String], version: Int) -> [UInt8] {
         var text = "\(version)\n\(lines.count)\n"
         for line in lines { text += "\(line)\n" }
-        return checksum.file(text)
+        return checksum.appending(to: text)
     }
 
     /// Whether a valid file has a checksum line.

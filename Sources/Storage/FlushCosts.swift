@@ -12,7 +12,7 @@ package struct FlushCosts {
     /// The latency of a volume sync, indexed by the logarithm of the number of logs.
     private var volumeSyncTimes: [Duration?] = Array(repeating: nil, count: 24)
     /// When a volume sync is retried although the last one was slower.
-    private var nextTry = MonotonicTime.zero
+    private var nextVolumeSyncRetry = MonotonicTime.zero
     private var backoff = minBackoff
 
     /// Fewer logs are always synced individually, which is fast and independent of other writers.
@@ -36,13 +36,13 @@ package struct FlushCosts {
             let expected = expectedLogSyncTime(count)
         else { return false }
         guard let estimate = estimate(count) else { return true }
-        return estimate <= expected || now >= nextTry
+        return estimate <= expected || now >= nextVolumeSyncRetry
     }
 
     /// Returns how long logs wait for a volume sync before they are synced individually.
     ///
     /// The limit derives from per-log latency, because earlier volume syncs may have waited for other writers.
-    package func limit(_ count: Int) -> Duration {
+    package func volumeSyncTimeout(_ count: Int) -> Duration {
         min(Self.maxWait, max(Self.minWait, (expectedLogSyncTime(count) ?? .zero) * 2))
     }
 
@@ -56,10 +56,10 @@ package struct FlushCosts {
         volumeSyncTimes[bucket] = min(time, Self.movingAverage(volumeSyncTimes[bucket], time))
         if expectedLogSyncTime(count).map({ time <= $0 }) ?? true {
             backoff = Self.minBackoff
-            nextTry = now + backoff
-        } else if now >= nextTry {
+            nextVolumeSyncRetry = now + backoff
+        } else if now >= nextVolumeSyncRetry {
             backoff = min(Self.maxBackoff, backoff * 2)
-            nextTry = now + backoff
+            nextVolumeSyncRetry = now + backoff
         }
     }
 

@@ -31,7 +31,7 @@ extension Log {
             index == batches.writerIndex,
             "headers of \(index - batches.readerIndex) bytes for \(batches.readableBytes)")
         let range = try append(batches, headers)
-        recent.append(batches, offsets: range)
+        tailCache.append(batches, offsets: range)
         return range
     }
 
@@ -73,15 +73,15 @@ extension Log {
         }
         let range =
             startsWithin
-            ? try appendFromWithin(batches, headers, from: first.baseOffset)
-            : try appendAbove(batches, headers, firstEpoch: first.leaderEpoch)
+            ? try appendStraddlingLogStart(batches, headers, from: first.baseOffset)
+            : try appendAtLogEnd(batches, headers, firstEpoch: first.leaderEpoch)
         // Caching these bytes would retain the whole fetch response, with other partitions' batches.
-        recent.removeAll()
+        tailCache.removeAll()
         return range
     }
 
     /// Appends at the log end, dropping a newer empty epoch if there is one.
-    private func appendAbove(
+    private func appendAtLogEnd(
         _ batches: ByteBuffer, _ headers: [RecordBatchHeader], firstEpoch: LeaderEpoch
     ) throws(LogError) -> Range<Offset> {
         let known = epochs
@@ -100,7 +100,7 @@ extension Log {
     ///
     /// A segment starts at its first batch, so this needs a new one. The empty segment is kept until the batches are
     /// written, so that a failure leaves the log unchanged and recovery finds one of the two.
-    private func appendFromWithin(
+    private func appendStraddlingLogStart(
         _ batches: ByteBuffer, _ headers: [RecordBatchHeader], from base: Offset
     ) throws(LogError) -> Range<Offset> {
         let start = logStartOffset
@@ -109,7 +109,7 @@ extension Log {
             try truncateFully(andStartAt: start)
         }
         // Finish pending removals first: a retired segment may have the new segment's name.
-        try health.watch { () throws(FileError) in
+        try health.performIO { () throws(FileError) in
             _ = try files.renameRetired()
             try files.resolveSwap()
         }
@@ -123,14 +123,14 @@ extension Log {
         let segment = try io { () throws(FileError) in
             try Segment.create(
                 baseOffset: base, directory: directory, fileSystem: fileSystem,
-                interval: config.indexIntervalBytes)
+                indexInterval: config.indexIntervalBytes)
         }
         segments = [segment]
         epochs.removeAll()
         do throws(LogError) {
             let range = try append(batches, headers)
             // Recovery takes a bad batch below the log start for corruption, so this one must not be torn.
-            try health.watch { () throws(FileError) in try segment.open().sync() }
+            try health.performIO { () throws(FileError) in try segment.open().sync() }
             try io { () throws(FileError) in try empty.remove() }
             directoryChanges.made += 1
             epochsChanged(from: -1)

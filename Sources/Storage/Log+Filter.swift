@@ -40,13 +40,13 @@ extension Log {
         let index = segmentIndex(for: offset)
         let search = FilterSearch(
             offset: offset, end: end, readable: readable, segmentEnd: endOffset(ofSegment: index),
-            logEnd: logEndOffset, epochs: epochs, interval: config.indexIntervalBytes,
+            logEnd: logEndOffset, epochs: epochs, indexInterval: config.indexIntervalBytes,
             filter: filter, maxReadBytes: maxReadBytes, maxKeptBytes: maxKeptBytes)
         let segment = segments[index]
         if let time = filter.fromTime, let newest = segment.maxTimestamp, newest < time {
             return .found(FilteredRead(end: search.segmentEnd))
         }
-        let part = segment.part(for: search, start: search.knownStart(in: segment, of: self))
+        let part = segment.part(for: search, start: search.cachedStart(in: segment, of: self))
         return .needsDisk(
             ColdRead(search: search, fileSystem: fileSystem, generation: generation, parts: [part]))
     }
@@ -76,7 +76,7 @@ private struct FilterSearch: LogSearch {
     let segmentEnd: Offset
     let logEnd: Offset
     let epochs: EpochCache
-    let interval: Int
+    let indexInterval: Int
     let filter: RecordFilter
     let maxReadBytes: Int
     let maxKeptBytes: Int
@@ -85,7 +85,7 @@ private struct FilterSearch: LogSearch {
     private static let chunkBytes = 256 << 10
     private static let maxChunkBytes = 4 << 20
 
-    let segmentsAtOnce = 1
+    let segmentsPerColdRead = 1
 
     var failure: LogError? { .missingRecords(from: offset, to: segmentEnd) }
 
@@ -95,15 +95,15 @@ private struct FilterSearch: LogSearch {
             maxReadBytes: maxReadBytes, maxKeptBytes: maxKeptBytes)
     }
 
-    func isWithin(_ log: Log) -> Bool { offset >= log.logStartOffset }
+    func isInRange(_ log: Log) -> Bool { offset >= log.logStartOffset }
 
     /// Only this segment is searched: it has a result or is missing records.
-    func segmentsEnd(in log: Log, from first: Int) -> Int { first }
+    func endSegmentIndex(in log: Log, from first: Int) -> Int { first }
 
-    func mayBeIn(_ segment: Segment) -> Bool { true }
+    func mayHaveResult(_ segment: Segment) -> Bool { true }
 
-    func knownStart(in segment: Segment, of log: Log) -> BatchLocation? {
-        search(from: offset, maxBytes: 0).knownStart(in: segment, of: log)
+    func cachedStart(in segment: Segment, of log: Log) -> BatchLocation? {
+        search(from: offset, maxBytes: 0).cachedStart(in: segment, of: log)
     }
 
     func cacheResult(_ filtered: FilteredRead, in log: Log) {
@@ -143,7 +143,7 @@ private struct FilterSearch: LogSearch {
             // A batch that spans two chunks is read twice, so a chunk should hold several.
             chunkBytes = min(max(Self.chunkBytes, lastBatchBytes * 4), Self.maxChunkBytes)
             (filtered.end, filtered.location) = (chunk.end, next)
-            location = BatchLocation(position: next.position, known: .baseOffset(chunk.end))
+            location = BatchLocation(position: next.position, expected: .baseOffset(chunk.end))
         } while filtered.end < min(end, segmentEnd) && filtered.readBytes < maxReadBytes
             && filtered.batches.readableBytes < maxKeptBytes
         return filtered
@@ -152,7 +152,7 @@ private struct FilterSearch: LogSearch {
     private func search(from offset: Offset, maxBytes: Int) -> BatchSearch {
         BatchSearch(
             offset: offset, end: readable, logEnd: logEnd, epochs: epochs, maxBytes: maxBytes,
-            interval: interval, prefetches: false)
+            indexInterval: indexInterval, prefetches: false)
     }
 
     /// Keeps the chunk's matching batches, and returns the size of its last batch.

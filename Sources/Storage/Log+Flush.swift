@@ -3,7 +3,7 @@ import Glibc
 
 /// The syncs that make a log durable up to some offset; may be performed on any thread.
 package struct FlushTicket: Sendable {
-    struct Work: Sendable {
+    struct SegmentSync: Sendable {
         let file: any File
         let segment: Offset
         /// The bytes to make durable; earlier bytes already are.
@@ -21,8 +21,8 @@ package struct FlushTicket: Sendable {
                 for start in stride(from: range.lowerBound, to: size, by: FlushTicket.chunkBytes) {
                     let end = min(start + FlushTicket.chunkBytes, size)
                     let next = end..<min(end + FlushTicket.chunkBytes, size)
-                    if !next.isEmpty { try file.writeOut(next, waits: false) }
-                    try file.writeOut(start..<end, waits: true)
+                    if !next.isEmpty { try file.writeBack(next, waits: false) }
+                    try file.writeBack(start..<end, waits: true)
                 }
             }
             try file.syncData()
@@ -39,7 +39,7 @@ package struct FlushTicket: Sendable {
     package let end: Offset
     let folder: LogFolder
     let health: StorageHealth
-    var work: [Work]
+    var work: [SegmentSync]
     /// The count of folder changes that the ticket makes durable; `nil` if all already are.
     var directoryChanges: UInt64?
     /// The leader epochs, if their file needs updating.
@@ -136,7 +136,7 @@ extension Log {
             return FlushTicket(
                 generation: generation, end: logEndOffset, folder: files, health: health, work: [])
         }
-        var work: [FlushTicket.Work] = []
+        var work: [FlushTicket.SegmentSync] = []
         var failure: FileError?
         // A truncation syncs only one segment, not those before it. The previous segment may also have been rolled
         // since, and need its trimmed size synced.
@@ -144,7 +144,7 @@ extension Log {
         for segment in segments[first...] where !segment.isDurable {
             do throws(FileError) {
                 work.append(
-                    FlushTicket.Work(
+                    FlushTicket.SegmentSync(
                         file: try segment.open(), segment: segment.baseOffset,
                         range: min(segment.durableSize, segment.size)..<segment.size,
                         isTrimmed: segment.isTrimUnsynced))
@@ -156,7 +156,7 @@ extension Log {
         return FlushTicket(
             generation: generation, end: logEndOffset, folder: files, health: health, work: work,
             directoryChanges: changes.made > changes.durable ? changes.made : nil,
-            epochs: needsEpochFile || withEpochs && epochsVersion > files.writtenEpochs
+            epochs: needsEpochFile || withEpochs && epochsVersion > files.epochFileVersion
                 ? (epochs.encoded, epochsVersion) : nil,
             failure: failure)
     }

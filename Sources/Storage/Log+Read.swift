@@ -30,12 +30,12 @@ extension Log {
         }
         let end = min(end, logEndOffset)
         guard offset < end else { return .found(nil) }
-        if let batches = recent.read(from: offset, below: end, maxBytes: maxBytes) {
+        if let batches = tailCache.read(from: offset, below: end, maxBytes: maxBytes) {
             return .found(batches)
         }
         let search = BatchSearch(
             offset: offset, end: end, logEnd: logEndOffset, epochs: epochs, maxBytes: maxBytes,
-            interval: config.indexIntervalBytes)
+            indexInterval: config.indexIntervalBytes)
         return try runSearch(for: search, from: segmentIndex(for: offset))
     }
 
@@ -68,7 +68,7 @@ extension Log {
     ) throws(LogError) -> LogRead<Output> {
         if unavailableReason == .closed { throw .closed }
         let search = outcome.read.search
-        guard let next = adopt(outcome.read), search.isWithin(self) else {
+        guard let next = adopt(outcome.read), search.isInRange(self) else {
             return try search.restart(in: self)
         }
         if let output = try outcome.result.get() {
@@ -93,12 +93,12 @@ extension Log {
     func runSearch<Output>(
         for search: some LogSearch<Output>, from first: Int
     ) throws(LogError) -> LogRead<Output> {
-        let end = search.segmentsEnd(in: self, from: first)
+        let end = search.endSegmentIndex(in: self, from: first)
         for index in first..<max(first, end) {
             let segment = segments[index]
-            guard search.mayBeIn(segment) else { continue }
-            let start = search.knownStart(in: segment, of: self)
-            let reader = SegmentReader(segment, waits: false, start: start)
+            guard search.mayHaveResult(segment) else { continue }
+            let start = search.cachedStart(in: segment, of: self)
+            let reader = SegmentReader(segment, mayBlock: false, start: start)
             do throws(LogError) {
                 let output = try search.scan(in: reader)
                 markRecentlyRead(segment)
@@ -108,8 +108,8 @@ extension Log {
                 }
             } catch {
                 // The index may be wrong rather than the batches, and rebuilding it needs the disk.
-                guard error == .io(.wouldWait) || error.isCorruption else { throw error }
-                let parts = segments[index..<min(end, index + search.segmentsAtOnce)]
+                guard error == .io(.wouldBlock) || error.isCorruption else { throw error }
+                let parts = segments[index..<min(end, index + search.segmentsPerColdRead)]
                 return .needsDisk(
                     ColdRead(
                         search: search, fileSystem: fileSystem, generation: generation,

@@ -19,7 +19,7 @@ package struct RetentionPolicy: Sendable, Hashable {
 
 /// A snapshot of a log's fully committed segments, from which retention works on any thread.
 package struct RetentionSnapshot: Sendable {
-    struct Item: Sendable {
+    struct SegmentInfo: Sendable {
         let baseOffset: Offset
         /// The next segment's base offset, or the log end offset.
         let endOffset: Offset
@@ -29,27 +29,27 @@ package struct RetentionSnapshot: Sendable {
     }
 
     /// In offset order; the last may be the active segment.
-    private(set) var items: [Item]
+    private(set) var items: [SegmentInfo]
     /// The size of the whole log.
     let byteCount: Int
     let generation: UInt64
     let directory: String
     let fileSystem: any FileSystem
-    let interval: Int
+    let indexInterval: Int
 
     /// Whether no segment can be removed.
     package var isEmpty: Bool { items.isEmpty }
 
     init(
-        items: [Item], byteCount: Int, generation: UInt64, directory: String,
-        fileSystem: any FileSystem, interval: Int
+        items: [SegmentInfo], byteCount: Int, generation: UInt64, directory: String,
+        fileSystem: any FileSystem, indexInterval: Int
     ) {
         self.items = items
         self.byteCount = byteCount
         self.generation = generation
         self.directory = directory
         self.fileSystem = fileSystem
-        self.interval = interval
+        self.indexInterval = indexInterval
     }
 
     /// Returns the new log start offset under `policy`, or `nil` if nothing expires; may read segment indexes.
@@ -116,7 +116,7 @@ package struct RetentionSnapshot: Sendable {
         let item = items[index]
         return Segment(
             baseOffset: item.baseOffset, directory: directory, size: item.size,
-            durableSize: item.size, fileSystem: fileSystem, interval: interval)
+            durableSize: item.size, fileSystem: fileSystem, indexInterval: indexInterval)
     }
 }
 
@@ -135,9 +135,9 @@ package struct LogStartTicket: Sendable {
     package func perform() throws(LogError) {
         // The segment at the new start must be durable before earlier ones are removed.
         if directoryChanges != nil {
-            try health.watch { () throws(FileError) in try files.sync() }
+            try health.performIO { () throws(FileError) in try files.sync() }
         }
-        // `completeStart` detects a concurrent truncation.
+        // `completeLogStartAdvance` detects a concurrent truncation.
         _ = try store?.raiseLogStart(folder, to: start, generation: generation)
     }
 }
@@ -155,19 +155,19 @@ package struct RetiredSegments: Sendable {
     ///
     /// If that fails, the next start finds them below the log start offset and removes them.
     package func rename() throws(LogError) {
-        _ = try health.watch { () throws(FileError) in try folder.renameRetired() }
+        _ = try health.performIO { () throws(FileError) in try folder.renameRetired() }
     }
 
     /// Renames and removes the files, and waits until that is durable.
     package func removeDurably() throws(LogError) {
         try rename()
         try remove()
-        try health.watch { () throws(FileError) in try folder.sync() }
+        try health.performIO { () throws(FileError) in try folder.sync() }
     }
 
     /// Removes the renamed files.
     package func remove() throws(LogError) {
-        try health.watch { () throws(FileError) in
+        try health.performIO { () throws(FileError) in
             for name in names { try folder.removeRetired(name) }
         }
     }
@@ -175,9 +175,9 @@ package struct RetiredSegments: Sendable {
 
 /// Retention and record deletion.
 ///
-/// `retentionSnapshot` and, on any thread, `RetentionSnapshot.start` yield a new log start offset. Apply it with
-/// `prepareStart`, `LogStartTicket.perform` on any thread, and `completeStart`, and remove the returned segments on any
-/// thread.
+/// `retentionSnapshot` and, on any thread, `RetentionSnapshot.logStartOffset` yield a new log start offset. Apply it with
+/// `prepareLogStartAdvance`, `LogStartTicket.perform` on any thread, and `completeLogStartAdvance`, and remove the
+/// returned segments on any thread.
 extension Log {
     /// Rolls the active segment after `segment.ms` if its first batch has no timestamp.
     ///
@@ -188,8 +188,8 @@ extension Log {
         guard let maxAge = config.segmentAge, active.isAppendable,
             let first = active.cachedFirstTimestamp, first < 0
         else { return }
-        let since = active.untimedSince ?? now
-        active.untimedSince = since
+        let since = active.wallClockRollStart ?? now
+        active.wallClockRollStart = since
         if CompactionSnapshot.age(of: since, now) > maxAge { try roll() }
     }
 
@@ -197,25 +197,26 @@ extension Log {
     ///
     /// S10: retention removes only whole segments below the high watermark, which `limit` must not exceed.
     package func retentionSnapshot(below limit: Offset) -> RetentionSnapshot {
-        var items: [RetentionSnapshot.Item] = []
+        var items: [RetentionSnapshot.SegmentInfo] = []
         for (index, segment) in segments.enumerated() {
             let isLast = index == segments.count - 1
             let end = isLast ? logEndOffset : segments[index + 1].baseOffset
             guard end <= limit, !isLast || segment.size > 0 else { break }
             items.append(
-                RetentionSnapshot.Item(
+                RetentionSnapshot.SegmentInfo(
                     baseOffset: segment.baseOffset, endOffset: end, size: segment.size,
                     maxTimestamp: segment.maxTimestamp))
         }
         return RetentionSnapshot(
             items: items, byteCount: byteCount, generation: generation, directory: directory,
-            fileSystem: fileSystem, interval: config.indexIntervalBytes)
+            fileSystem: fileSystem, indexInterval: config.indexIntervalBytes)
     }
 
     /// Revalidates the log start offset that a snapshot yielded, and returns the offset to use or `nil` if it is stale.
     ///
     /// If all records have expired, the active segment is rolled first, so that an idle topic empties too.
-    package func confirm(_ start: Offset, by snapshot: RetentionSnapshot) throws(LogError)
+    package func revalidateLogStart(_ start: Offset, by snapshot: RetentionSnapshot)
+        throws(LogError)
         -> Offset?
     {
         // The log was truncated since the snapshot.
@@ -242,7 +243,7 @@ extension Log {
     /// Prepares to advance the log start offset to `start`, which must be committed; `nil` if it is already there.
     ///
     /// - Throws: `LogError.offsetOutOfRange` above the durable offset.
-    package func prepareStart(_ start: Offset) throws(LogError) -> LogStartTicket? {
+    package func prepareLogStartAdvance(_ start: Offset) throws(LogError) -> LogStartTicket? {
         try checkWritable()
         guard start <= durableOffset else {
             throw .offsetOutOfRange(start, valid: durableOffsets)
@@ -264,7 +265,7 @@ extension Log {
     }
 
     /// Advances the log start offset as a performed ticket says, and returns the segments entirely below it.
-    package func completeStart(_ ticket: LogStartTicket) -> RetiredSegments? {
+    package func completeLogStartAdvance(_ ticket: LogStartTicket) -> RetiredSegments? {
         // A truncation or close has invalidated the ticket.
         guard ticket.generation == generation, unavailableReason == nil else { return nil }
         if let changes = ticket.directoryChanges {
@@ -291,8 +292,8 @@ extension Log {
     ///
     /// Blocks until that is durable; for opening a log, and for tests.
     package func advanceLogStart(to offset: Offset) throws(LogError) {
-        guard let ticket = try prepareStart(offset) else { return }
+        guard let ticket = try prepareLogStartAdvance(offset) else { return }
         try ticket.perform()
-        try completeStart(ticket)?.removeDurably()
+        try completeLogStartAdvance(ticket)?.removeDurably()
     }
 }

@@ -20,14 +20,14 @@ extension Log {
         if full.hasUnsyncedRollback {
             // Once a later segment exists, recovery may not check for rolled-back bytes that a power loss restores
             // here.
-            try health.watch { () throws(FileError) in try full.syncRollback() }
+            try health.performIO { () throws(FileError) in try full.syncRollback() }
         }
         let next = try io { () throws(FileError) in
             // Trim first: a sealed segment holds only batches. The next flush makes that durable.
             try full.trim()
             return try Segment.create(
                 baseOffset: base, directory: directory, fileSystem: fileSystem,
-                interval: config.indexIntervalBytes)
+                indexInterval: config.indexIntervalBytes)
         }
         full.writeIndex()
         segments.append(next)

@@ -22,7 +22,7 @@ extension Log {
         let (position, end) = try truncationPoint(of: segment, at: min(offset, logEndOffset))
         guard end >= logStartOffset else { return try truncateFully(andStartAt: logStartOffset) }
         // Resolve a swap first, because it could remove a new segment with a reused name.
-        try health.watch { () throws(FileError) in try files.resolveSwap() }
+        try health.performIO { () throws(FileError) in try files.resolveSwap() }
         // Lower the checkpoints first, or a crash would leave a log shorter than they claim.
         try store?.willTruncate(folder, to: end, generation: generation + 1)
         compactedTo = compactedTo.map { min($0, end) }
@@ -32,7 +32,7 @@ extension Log {
             try store?.setLogStart(folder, to: logStartOffset)
             pendingLogStart = nil
         }
-        recent.truncate(to: end)
+        tailCache.truncate(to: end)
         // Before the files change: if that fails halfway, `abandon` must not expect the old records.
         logEndOffset = end
         durableOffset = min(durableOffset, end)
@@ -60,7 +60,7 @@ extension Log {
     package func truncateFully(andStartAt offset: Offset) throws(LogError) {
         try checkMayTruncate()
         // Finish pending removals first: a retired segment may have the new segment's name.
-        try health.watch { () throws(FileError) in
+        try health.performIO { () throws(FileError) in
             _ = try files.renameRetired()
             try files.resolveSwap()
         }
@@ -68,12 +68,12 @@ extension Log {
         compactedTo = nil
         generation += 1
         let new = SegmentName(offset)
-        let prepared = "\(directory)/\(new.log)\(LogRecovery.restartSuffix)"
+        let prepared = "\(directory)/\(new.log)\(LogRecovery.fullTruncationSuffix)"
         do throws(LogError) {
             // The old log's producer state does not apply to the new one.
             try io { () throws(FileError) in try producers.prepareTruncation(to: -1) }
             // Checkpointing the log start offset is the commit point: from then on the new segment is the whole log.
-            try health.watch { () throws(FileError) in
+            try health.performIO { () throws(FileError) in
                 _ = try fileSystem.open(prepared, .create)
                 try files.sync()
             }
@@ -90,7 +90,7 @@ extension Log {
             throw error
         }
         pendingLogStart = nil
-        recent.removeAll()
+        tailCache.removeAll()
         do throws(FileError) {
             // List the folder, to include leftovers of an earlier failed removal.
             let names = try fileSystem.contents(of: directory).filter { $0.hasSuffix(".log") }
@@ -107,15 +107,15 @@ extension Log {
         } catch {
             throw goOffline(.io(error))
         }
-        let interval = config.indexIntervalBytes
+        let indexInterval = config.indexIntervalBytes
         segments = [
             Segment(
                 baseOffset: offset, directory: directory, size: 0, durableSize: 0,
-                index: SegmentIndex(baseOffset: offset, interval: interval),
-                fileSystem: fileSystem, interval: interval)
+                index: SegmentIndex(baseOffset: offset, indexInterval: indexInterval),
+                fileSystem: fileSystem, indexInterval: indexInterval)
         ]
         quarantinedSegments = []
-        forgetProducers()
+        clearProducerState()
         directoryChanges.durable = directoryChanges.made
         logStartOffset = offset
         logEndOffset = offset

@@ -38,7 +38,7 @@ package final class Log {
     private var epochFileValidEnd = Offset(-1)
     /// The next flush writes the epoch file unless it already has this version.
     private var requestedEpochsVersion: UInt64 = 0
-    var recent: RecentBatches
+    var tailCache: RecentBatches
     var producers: LogProducers
 
     /// The offset of the first readable record.
@@ -88,7 +88,7 @@ package final class Log {
             path: recovery.directory, fileSystem: recovery.fileSystem, isDurable: isDurable)
         // Have the first flush sync the folder and its contents.
         if !isDurable { directoryChanges.made = 1 }
-        recent = RecentBatches(maxBytes: recovery.config.tailBytes)
+        tailCache = RecentBatches(maxBytes: recovery.config.tailCacheBytes)
         logStartOffset = recovery.logStartOffset
         logEndOffset = recovery.logEndOffset
         durableOffset = recovery.logEndOffset
@@ -104,7 +104,7 @@ package final class Log {
         unconfirmedEpoch = recovery.unconfirmedLastEpoch == latest && !isInFile ? latest : nil
         guard recovery.report.rebuiltEpochs else { return }
         epochsVersion += 1
-        epochFileValidEnd = recovery.storedEpochs?.firstMissing(of: recovery.epochs) ?? -1
+        epochFileValidEnd = recovery.storedEpochs?.firstAddedEpochStart(of: recovery.epochs) ?? -1
     }
 
     /// Opens the log in a folder, creating and recovering it as needed.
@@ -139,7 +139,7 @@ package final class Log {
         try health.check()
         var abandoned = options.abandoned
         var checkpoint = checkpoint
-        // S16: raise the floor, so that recovery must find what was known to be durable and may not truncate it.
+        // S16: raise `minLogEndOffset`, so that recovery must find what was known to be durable and may not truncate it.
         checkpoint.highWatermark = max(checkpoint.highWatermark, abandoned?.durableEnd ?? 0)
         let isSynced = (isSynced || afterCleanShutdown) && abandoned == nil
         var recovery = LogRecovery(
@@ -163,7 +163,7 @@ package final class Log {
                 recovery = LogRecovery(
                     directory: directory, config: config, fileSystem: fileSystem,
                     checkpoint: checkpoint, isClean: false, isSynced: isSynced)
-                recovery.locatesUnreadable = true
+                recovery.stopsAtUnreadableBatch = true
                 try recovery.run()
             }
         } catch {
@@ -182,7 +182,7 @@ package final class Log {
         }
         var report = recovery.report
         if let abandoned, !abandoned.keepsUnsynced, case .recovered(let torn) = report.outcome {
-            let end = max(checkpoint.floor, log.logStartOffset)
+            let end = max(checkpoint.minLogEndOffset, log.logStartOffset)
             let size = log.byteCount
             if end < log.logEndOffset { try log.truncate(to: end) }
             report.outcome = .recovered(truncatedBytes: torn + size - log.byteCount)
@@ -204,7 +204,7 @@ package final class Log {
     ///
     /// Closing such a log needs no sync. The first flush after an append makes the folder durable.
     var isUnwritten: Bool {
-        !hadEpochFile && files.writtenEpochs == 0 && directoryChanges == (1, 0)
+        !hadEpochFile && files.epochFileVersion == 0 && directoryChanges == (1, 0)
             && logEndOffset == 0 && segments.count == 1 && active.size == 0
     }
 
@@ -268,7 +268,7 @@ package final class Log {
         epochsVersion += 1
     }
 
-    private var isEpochFileCurrent: Bool { files.writtenEpochs >= epochsVersion }
+    private var isEpochFileCurrent: Bool { files.epochFileVersion >= epochsVersion }
 
     /// Whether the next flush must write the epoch file.
     ///
@@ -277,8 +277,9 @@ package final class Log {
     /// written.
     var needsEpochFile: Bool {
         guard !isEpochFileCurrent else { return false }
-        return epochFileValidEnd < active.baseOffset || files.writtenEpochs < requestedEpochsVersion
-            || !(hadEpochFile || files.writtenEpochs > 0)
+        return epochFileValidEnd < active.baseOffset
+            || files.epochFileVersion < requestedEpochsVersion
+            || !(hadEpochFile || files.epochFileVersion > 0)
     }
 
     /// Requests an epoch file write with the next flush, and returns true, if the file holds back the recovery point.
@@ -316,7 +317,7 @@ package final class Log {
         guard unavailableReason != .closed else { return }
         defer {
             unavailableReason = .closed
-            recent.removeAll()
+            tailCache.removeAll()
         }
         guard clean else { return files.cancelSwaps() }
         if let unavailableReason {
@@ -324,9 +325,9 @@ package final class Log {
             guard case .corrupt = unavailableReason else { throw unavailableReason }
         }
         try flush()
-        try health.watch { () throws(FileError) in try files.resolveSwap() }
+        try health.performIO { () throws(FileError) in try files.resolveSwap() }
         // Preallocated space that survives a failure or power loss is not corruption.
-        if active.hasReserve { try? active.trim() }
+        if active.hasPreallocatedSpace { try? active.trim() }
         active.writeIndex()
         closeProducers()
     }
@@ -345,11 +346,11 @@ package final class Log {
     /// A power loss may undo the rename until the parent directory is synced.
     package func markDeleted() throws(LogError) -> String {
         unavailableReason = .closed
-        recent.removeAll()
+        tailCache.removeAll()
         files.cancelSwaps()
         let name = RenamedFolder.deleted.name(for: folder)
         let renamed = "\(parentDirectory(of: directory))/\(name)"
-        try health.watch { () throws(FileError) in try files.delete(renamedTo: renamed) }
+        try health.performIO { () throws(FileError) in try files.delete(renamedTo: renamed) }
         directory = renamed
         return renamed
     }

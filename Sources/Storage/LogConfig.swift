@@ -11,7 +11,7 @@ package struct LogConfig: Sendable, Hashable {
     /// The bytes between two entries of the offset index (`index.interval.bytes`).
     package var indexIntervalBytes = NodeConfiguration.defaults.indexIntervalBytes
     /// The maximum size of the in-memory cache of recent batches; less when many logs are open.
-    package var tailBytes = 1 << 20
+    package var tailCacheBytes = 1 << 20
     /// The segment size from which zeros are written ahead of appends; `nil` disables that.
     ///
     /// Useful only if every append is synced: a sync is faster when the file size is unchanged.

@@ -17,7 +17,7 @@ package final class LogFlusher: @unchecked Sendable {
     package typealias Completion = @Sendable (Result<Void, LogError>) -> Void
     package typealias Flush = (ticket: FlushTicket, completion: Completion)
 
-    private struct Waiting {
+    private struct PendingFlush {
         var ticket: FlushTicket
         var completions: [Completion]
         var isLarge = false
@@ -26,27 +26,27 @@ package final class LogFlusher: @unchecked Sendable {
     /// The volume sync in progress; there is at most one.
     private struct VolumeSync {
         /// The logs it covers, minus those that other threads have taken.
-        var logs: [(folder: ObjectIdentifier, waiting: Waiting)]
+        var logs: [(folder: ObjectIdentifier, waiting: PendingFlush)]
         /// The deadline after which other threads take logs from it.
-        var limit: MonotonicTime
+        var deadline: MonotonicTime
     }
 
     private struct State {
         /// The queue of logs with small flushes; their tickets keep them alive.
-        var order: ArraySlice<ObjectIdentifier> = []
+        var smallQueue: ArraySlice<ObjectIdentifier> = []
         /// The queue of logs with large flushes.
-        var largeOrder: ArraySlice<ObjectIdentifier> = []
+        var largeQueue: ArraySlice<ObjectIdentifier> = []
         /// The number of large flushes in progress.
         var largeCount = 0
         let maxLargeCount: Int
-        var waiting: [ObjectIdentifier: Waiting] = [:]
+        var waiting: [ObjectIdentifier: PendingFlush] = [:]
         /// The logs that a thread is syncing now.
-        var busy: Set<ObjectIdentifier> = []
+        var syncingLogs: Set<ObjectIdentifier> = []
         var volumeSync: VolumeSync?
         var costs: FlushCosts
         /// The number of idle threads, and of those that wait for a volume sync's deadline.
-        var sleepers = 0
-        var watchers = 0
+        var idleThreads = 0
+        var deadlineWaiters = 0
         /// Whether to wake a thread after unlocking; woken earlier, it would only block on the lock.
         var isWakePending = false
         var isStopping = false
@@ -64,8 +64,8 @@ package final class LogFlusher: @unchecked Sendable {
     }
 
     private enum Step {
-        case one(ObjectIdentifier, Waiting)
-        case volumeSync([Waiting])
+        case one(ObjectIdentifier, PendingFlush)
+        case volumeSync([PendingFlush])
         case sleep(until: MonotonicTime?)
     }
 
@@ -126,17 +126,19 @@ package final class LogFlusher: @unchecked Sendable {
             state.waiting[folder]?.ticket = merged
             state.waiting[folder]?.completions.append(completion)
         } else {
-            state.waiting[folder] = Waiting(ticket: ticket, completions: [completion])
-            if !state.busy.contains(folder) {
+            state.waiting[folder] = PendingFlush(ticket: ticket, completions: [completion])
+            if !state.syncingLogs.contains(folder) {
                 queue(folder)
                 // During a volume sync, the log waits for the next round.
-                if state.volumeSync.map({ SystemClock.now >= $0.limit }) ?? true { wakeSoon() }
+                if state.volumeSync.map({ SystemClock.now >= $0.deadline }) ?? true {
+                    scheduleWakeup()
+                }
             }
         }
     }
 
     /// Wakes an idle thread at the next `unlock`.
-    private func wakeSoon() { if state.sleepers > 0 { state.isWakePending = true } }
+    private func scheduleWakeup() { if state.idleThreads > 0 { state.isWakePending = true } }
 
     private func unlock() {
         let isWakePending = state.isWakePending
@@ -148,7 +150,7 @@ package final class LogFlusher: @unchecked Sendable {
     private func queue(_ folder: ObjectIdentifier) {
         let isLarge = state.waiting[folder]?.ticket.isLarge ?? false
         state.waiting[folder]?.isLarge = isLarge
-        if isLarge { state.largeOrder.append(folder) } else { state.order.append(folder) }
+        if isLarge { state.largeQueue.append(folder) } else { state.smallQueue.append(folder) }
     }
 
     /// Completes all submitted tickets and joins the threads.
@@ -168,18 +170,18 @@ package final class LogFlusher: @unchecked Sendable {
             switch nextStep() {
             case .one(let folder, let waiting): flush(folder, waiting)
             case .volumeSync(let all): flush(all)
-            case .sleep(let limit):
-                if state.isStopping, state.busy.isEmpty { break loop }
-                state.sleepers += 1
-                if let limit {
-                    state.watchers += 1
-                    condition.wait(until: limit)
-                    state.watchers -= 1
+            case .sleep(let deadline):
+                if state.isStopping, state.syncingLogs.isEmpty { break loop }
+                state.idleThreads += 1
+                if let deadline {
+                    state.deadlineWaiters += 1
+                    condition.wait(until: deadline)
+                    state.deadlineWaiters -= 1
                 } else {
                     // Use a timeout, because glibc before 2.41 occasionally loses a signal.
                     condition.wait(until: SystemClock.now + .seconds(1))
                 }
-                state.sleepers -= 1
+                state.idleThreads -= 1
             }
         }
         condition.unlock()
@@ -188,18 +190,18 @@ package final class LogFlusher: @unchecked Sendable {
     private func nextStep() -> Step {
         if let volumeSync = state.volumeSync {
             // Logs that arrive during a volume sync wait for the next one, unless this one exceeds its deadline.
-            guard SystemClock.now >= volumeSync.limit else {
-                return .sleep(until: volumeSync.limit)
+            guard SystemClock.now >= volumeSync.deadline else {
+                return .sleep(until: volumeSync.deadline)
             }
             guard let next = takeNext() ?? state.volumeSync?.logs.popLast() else {
                 return .sleep(until: nil)
             }
-            if hasNext || state.volumeSync?.logs.isEmpty == false { wakeSoon() }
+            if hasNext || state.volumeSync?.logs.isEmpty == false { scheduleWakeup() }
             return .one(next.folder, next.waiting)
         }
-        let count = state.order.count
+        let count = state.smallQueue.count
         // Volume syncs exclude large flushes, which must not starve.
-        if volume != nil, count > 1, state.largeCount > 0 || state.largeOrder.isEmpty,
+        if volume != nil, count > 1, state.largeCount > 0 || state.largeQueue.isEmpty,
             state.costs.prefersVolumeSync(
                 count, duringBulkWrites: state.largeCount > 0,
                 at: SystemClock.now)
@@ -207,48 +209,48 @@ package final class LogFlusher: @unchecked Sendable {
             return takeAll()
         }
         guard let next = takeNext() else { return .sleep(until: nil) }
-        if hasNext { wakeSoon() }
+        if hasNext { scheduleWakeup() }
         return .one(next.folder, next.waiting)
     }
 
     /// Whether a log may be synced now.
     private var hasNext: Bool {
-        !state.order.isEmpty
-            || !state.largeOrder.isEmpty && state.largeCount < state.maxLargeCount
+        !state.smallQueue.isEmpty
+            || !state.largeQueue.isEmpty && state.largeCount < state.maxLargeCount
     }
 
-    private func takeNext() -> (folder: ObjectIdentifier, waiting: Waiting)? {
+    private func takeNext() -> (folder: ObjectIdentifier, waiting: PendingFlush)? {
         // A large flush goes first if none is in progress, so that a stream of small ones cannot starve it.
-        if state.largeCount == 0, let folder = state.largeOrder.popFirst() { return take(folder) }
-        if let folder = state.order.popFirst() { return take(folder) }
+        if state.largeCount == 0, let folder = state.largeQueue.popFirst() { return take(folder) }
+        if let folder = state.smallQueue.popFirst() { return take(folder) }
         guard state.largeCount < state.maxLargeCount else { return nil }
-        return state.largeOrder.popFirst().flatMap(take)
+        return state.largeQueue.popFirst().flatMap(take)
     }
 
     private func take(
         _ folder: ObjectIdentifier
-    ) -> (folder: ObjectIdentifier, waiting: Waiting)? {
+    ) -> (folder: ObjectIdentifier, waiting: PendingFlush)? {
         guard let waiting = state.waiting.removeValue(forKey: folder) else {
             invariant(false, "a queued log has no pending flush")
             return nil
         }
-        state.busy.insert(folder)
+        state.syncingLogs.insert(folder)
         if waiting.isLarge { state.largeCount += 1 }
         return (folder, waiting)
     }
 
     private func takeAll() -> Step {
-        var volumeSync = VolumeSync(logs: [], limit: .zero)
-        while let next = state.order.popFirst().flatMap(take) { volumeSync.logs.append(next) }
-        volumeSync.limit = SystemClock.now + state.costs.limit(volumeSync.logs.count)
+        var volumeSync = VolumeSync(logs: [], deadline: .zero)
+        while let next = state.smallQueue.popFirst().flatMap(take) { volumeSync.logs.append(next) }
+        volumeSync.deadline = SystemClock.now + state.costs.volumeSyncTimeout(volumeSync.logs.count)
         state.volumeSync = volumeSync
         // One thread must watch the deadline.
-        if state.watchers == 0 { wakeSoon() }
+        if state.deadlineWaiters == 0 { scheduleWakeup() }
         return .volumeSync(volumeSync.logs.map(\.waiting))
     }
 
     /// Syncs one log; the lock is held before and after.
-    private func flush(_ folder: ObjectIdentifier, _ waiting: Waiting) {
+    private func flush(_ folder: ObjectIdentifier, _ waiting: PendingFlush) {
         unlock()
         let start = SystemClock.now
         let result = Self.result { () throws(LogError) in try waiting.ticket.perform() }
@@ -267,7 +269,7 @@ package final class LogFlusher: @unchecked Sendable {
     }
 
     /// Syncs the volume for many logs; the lock is held before and after.
-    private func flush(_ all: [Waiting]) {
+    private func flush(_ all: [PendingFlush]) {
         guard let volume else { return }
         unlock()
         let start = SystemClock.now
@@ -293,7 +295,7 @@ package final class LogFlusher: @unchecked Sendable {
 
     /// Marks the log as idle, and requeues it if tickets arrived meanwhile.
     private func release(_ folder: ObjectIdentifier) {
-        state.busy.remove(folder)
+        state.syncingLogs.remove(folder)
         if state.waiting[folder] != nil { queue(folder) }
     }
 

@@ -1,24 +1,24 @@
 /// The state of the log in a folder, as known to this process.
 ///
 /// ```
-/// inherited, abandoned ──┐              ┌─▶ closed ─▶ open …
-/// arrived ───────────────┼─▶ open ──────┤
-/// unchecked, absent ─────┘    │         └─▶ (deleted: the entry goes)
-///                             └─▶ unchecked, if it could not be opened
+/// cleanShutdown, uncleanShutdown ──┐              ┌─▶ closed ─▶ open …
+/// movedIn ─────────────────────────┼─▶ open ──────┤
+/// unchecked, absent ───────────────┘    │         └─▶ (deleted: the entry is removed)
+///                                       └─▶ unchecked, if it could not be opened
 /// ```
 enum LogPhase: Equatable {
     /// No log is known in the folder, though it may have checkpoints.
     case absent
     /// Closed cleanly by an earlier process and not opened since; with its summary, if still valid.
-    case inherited(ClosedLog?)
+    case cleanShutdown(ClosedLog?)
     /// Left unclosed by an earlier process and not opened since.
-    case abandoned
+    case uncleanShutdown
     /// Open or opening; the generation changes with each truncation.
     case open(generation: UInt64)
     /// Closed cleanly by this process; checkpoints of the same generation are still valid.
     case closed(generation: UInt64, ClosedLog?)
     /// Moved here from another directory, complete and durable.
-    case arrived
+    case movedIn
     /// Created or restored by this process, or failed to open; the state of its files is unknown.
     case unchecked
 
@@ -33,19 +33,19 @@ enum LogPhase: Equatable {
 
     var trust: Trust {
         switch self {
-        case .inherited(let closed): Trust(isClean: true, isUntouched: true, closed: closed)
-        case .abandoned: Trust(isClean: false, isUntouched: true)
+        case .cleanShutdown(let closed): Trust(isClean: true, isUntouched: true, closed: closed)
+        case .uncleanShutdown: Trust(isClean: false, isUntouched: true)
         // Summaries are for the next process; this one reads the folder again.
-        case .closed, .arrived: Trust(isClean: true, isUntouched: false)
+        case .closed, .movedIn: Trust(isClean: true, isUntouched: false)
         case .absent, .open, .unchecked: Trust(isClean: false, isUntouched: false)
         }
     }
 
     /// Whether the log needs recovery when it is next opened.
-    var needsCheck: Bool {
+    var needsRecovery: Bool {
         switch self {
-        case .abandoned, .unchecked: true
-        case .absent, .inherited, .open, .closed, .arrived: false
+        case .uncleanShutdown, .unchecked: true
+        case .absent, .cleanShutdown, .open, .closed, .movedIn: false
         }
     }
 
@@ -56,8 +56,8 @@ enum LogPhase: Equatable {
     /// The log's summary, for the next process.
     var closed: ClosedLog? {
         switch self {
-        case .inherited(let closed), .closed(_, let closed): closed
-        case .absent, .abandoned, .open, .arrived, .unchecked: nil
+        case .cleanShutdown(let closed), .closed(_, let closed): closed
+        case .absent, .uncleanShutdown, .open, .movedIn, .unchecked: nil
         }
     }
 
@@ -65,7 +65,7 @@ enum LogPhase: Equatable {
     var generation: UInt64? {
         switch self {
         case .open(let generation), .closed(let generation, _): generation
-        case .absent, .inherited, .abandoned, .arrived, .unchecked: nil
+        case .absent, .cleanShutdown, .uncleanShutdown, .movedIn, .unchecked: nil
         }
     }
 }

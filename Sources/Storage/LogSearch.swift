@@ -8,20 +8,20 @@ protocol LogSearch<Output>: Sendable {
     associatedtype Output: Sendable
 
     /// The number of segments that one `ColdRead` covers.
-    var segmentsAtOnce: Int { get }
+    var segmentsPerColdRead: Int { get }
     /// The error if no segment has a result; `nil` if that is allowed.
     var failure: LogError? { get }
 
     /// Restarts the search on the log's current state.
     func restart(in log: Log) throws(LogError) -> LogRead<Output>
     /// Whether the log still has the searched offsets.
-    func isWithin(_ log: Log) -> Bool
+    func isInRange(_ log: Log) -> Bool
     /// Returns the index after the last segment to search, when starting at `first`.
-    func segmentsEnd(in log: Log, from first: Int) -> Int
+    func endSegmentIndex(in log: Log, from first: Int) -> Int
     /// Returns false if in-memory state rules the segment out.
-    func mayBeIn(_ segment: Segment) -> Bool
+    func mayHaveResult(_ segment: Segment) -> Bool
     /// Returns the start location if it is known without the index.
-    func knownStart(in segment: Segment, of log: Log) -> BatchLocation?
+    func cachedStart(in segment: Segment, of log: Log) -> BatchLocation?
     /// Returns the start location according to the index.
     func start(in index: SegmentIndex) -> BatchLocation
     /// Searches one segment; returns `nil` to continue with the next.
@@ -31,29 +31,29 @@ protocol LogSearch<Output>: Sendable {
 }
 
 extension LogSearch {
-    func knownStart(in segment: Segment, of log: Log) -> BatchLocation? { nil }
+    func cachedStart(in segment: Segment, of log: Log) -> BatchLocation? { nil }
     func cacheResult(_ output: Output, in log: Log) {}
 }
 
 /// A search's view of one segment: the original on the log's thread, a copy on any other.
 struct SegmentReader {
     private let segment: Segment
-    /// Whether reads may block; otherwise uncached data fails with `FileError.wouldWait`.
-    let waits: Bool
-    private let knownStart: BatchLocation?
+    /// Whether reads may block; otherwise uncached data fails with `FileError.wouldBlock`.
+    let mayBlock: Bool
+    private let cachedStart: BatchLocation?
 
     /// A larger copy would block the log's thread for too long.
-    private static let maxBytesAtOnce = 4 << 20
+    private static let maxNonBlockingBytes = 4 << 20
 
-    init(_ segment: Segment, waits: Bool, start: BatchLocation? = nil) {
+    init(_ segment: Segment, mayBlock: Bool, start: BatchLocation? = nil) {
         self.segment = segment
-        self.waits = waits
-        knownStart = start
+        self.mayBlock = mayBlock
+        cachedStart = start
     }
 
     /// Returns a reader of the same segment that starts at `location`.
     func starting(at location: BatchLocation) -> SegmentReader {
-        SegmentReader(segment, waits: waits, start: location)
+        SegmentReader(segment, mayBlock: mayBlock, start: location)
     }
 
     var identity: Segment.Identity { segment.identity }
@@ -61,19 +61,19 @@ struct SegmentReader {
     var size: Int { segment.size }
 
     func start(of search: some LogSearch) throws(LogError) -> BatchLocation {
-        if let knownStart { return knownStart }
+        if let cachedStart { return cachedStart }
         return search.start(in: try index())
     }
 
     func index() throws(LogError) -> SegmentIndex {
-        guard waits || segment.hasIndex else { throw .io(.wouldWait) }
+        guard mayBlock || segment.hasIndex else { throw .io(.wouldBlock) }
         return try segment.loadIndex()
     }
 
     func prepareAppend() throws(LogError) {
         _ = try index()
         _ = try file()
-        guard waits || segment.isAppendable else { throw .io(.wouldWait) }
+        guard mayBlock || segment.isAppendable else { throw .io(.wouldBlock) }
         guard size == 0 || segment.firstTimestamp != nil else {
             throw .corruptBatch(
                 segment: path, position: 0,
@@ -87,7 +87,7 @@ struct SegmentReader {
     }
 
     func file() throws(LogError) -> any File {
-        guard waits || segment.hasFile else { throw .io(.wouldWait) }
+        guard mayBlock || segment.hasFile else { throw .io(.wouldBlock) }
         return try io { () throws(FileError) in try segment.open() }
     }
 
@@ -96,7 +96,7 @@ struct SegmentReader {
     {
         BatchScanner(
             try file(), from: location, to: size, epochs: epochs, checksCRC: false, window: 1 << 16,
-            waits: waits)
+            mayBlock: mayBlock)
     }
 
     /// Returns a copy of the bytes at `position`, which must all lie below `size`.
@@ -105,14 +105,14 @@ struct SegmentReader {
     /// `sendfile` would halve the sender's work but add more to the receiver's; see the `serve` benchmark.
     func bytes(at position: Int, count: Int) throws(LogError) -> ByteBuffer {
         let file = try file()
-        guard waits || count <= Self.maxBytesAtOnce else { throw .io(.wouldWait) }
+        guard mayBlock || count <= Self.maxNonBlockingBytes else { throw .io(.wouldBlock) }
         var buffer = ByteBufferAllocator().buffer(capacity: count)
         var failure: FileError?
         buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: count) { bytes in
             do throws(FileError) {
                 return try file.read(
                     into: UnsafeMutableRawBufferPointer(rebasing: bytes[..<count]), at: position,
-                    waits: waits)
+                    mayBlock: mayBlock)
             } catch {
                 failure = error
                 return 0
@@ -130,16 +130,16 @@ struct SegmentReader {
 
 extension FileError {
     /// The data is not cached and the read may not block.
-    static let wouldWait = FileError("read without blocking", "", code: EAGAIN)
+    static let wouldBlock = FileError("read without blocking", "", code: EAGAIN)
 }
 
 extension File {
-    /// Reads until `buffer` is full or the file ends; only from the page cache unless `waits`.
+    /// Reads until `buffer` is full or the file ends; only from the page cache unless `mayBlock`.
     func read(
-        into buffer: UnsafeMutableRawBufferPointer, at position: Int, waits: Bool
+        into buffer: UnsafeMutableRawBufferPointer, at position: Int, mayBlock: Bool
     ) throws(FileError) -> Int {
-        if waits { return try read(into: buffer, at: position) }
-        guard let count = try readCached(into: buffer, at: position) else { throw .wouldWait }
+        if mayBlock { return try read(into: buffer, at: position) }
+        guard let count = try readCached(into: buffer, at: position) else { throw .wouldBlock }
         return count
     }
 }
@@ -152,7 +152,7 @@ struct TimeSearch: LogSearch {
     let epochs: EpochCache
 
     /// Most segments are ruled out by their index alone.
-    let segmentsAtOnce = 16
+    let segmentsPerColdRead = 16
 
     var failure: LogError? { nil }
 
@@ -161,13 +161,13 @@ struct TimeSearch: LogSearch {
             timestamp: timestamp, from: offsets.lowerBound, below: offsets.upperBound)
     }
 
-    func isWithin(_ log: Log) -> Bool { offsets.lowerBound >= log.logStartOffset }
+    func isInRange(_ log: Log) -> Bool { offsets.lowerBound >= log.logStartOffset }
 
-    func segmentsEnd(in log: Log, from first: Int) -> Int {
+    func endSegmentIndex(in log: Log, from first: Int) -> Int {
         log.segments.partitioningIndex { $0.baseOffset >= offsets.upperBound }
     }
 
-    func mayBeIn(_ segment: Segment) -> Bool {
+    func mayHaveResult(_ segment: Segment) -> Bool {
         segment.maxTimestamp.map { $0 >= timestamp } ?? true
     }
 

@@ -10,8 +10,8 @@ import Synchronization
 package final class CallMeter: @unchecked Sendable {
     private typealias Cell = Atomic<Int>
 
-    /// For each method the calls by the buckets of `DurationHistogram.prometheus`, the sum of their nanoseconds, and how many
-    /// streams are open.
+    /// Each method has one cell per bucket of `DurationHistogram.prometheus`, one for the total latency in nanoseconds,
+    /// and one for the number of open streams.
     private static let cellsPerMethod = bucketCount + 2
     private static let bucketCount = DurationHistogram.prometheus.counts.count
 
@@ -44,10 +44,10 @@ package final class CallMeter: @unchecked Sendable {
         errors.withLock { $0[method, default: [:]][error, default: 0] += 1 }
     }
 
-    package func streamBegan(_ method: Int) { add(1, to: openStreams(method)) }
-    package func streamEnded(_ method: Int) { add(-1, to: openStreams(method)) }
+    package func streamBegan(_ method: Int) { add(1, to: openStreamsIndex(method)) }
+    package func streamEnded(_ method: Int) { add(-1, to: openStreamsIndex(method)) }
 
-    private func openStreams(_ method: Int) -> Int {
+    private func openStreamsIndex(_ method: Int) -> Int {
         method * Self.cellsPerMethod + Self.bucketCount + 1
     }
 
@@ -68,7 +68,7 @@ package final class CallMeter: @unchecked Sendable {
     }
 
     func openStreamCount(of method: Int) -> Int {
-        cells[openStreams(method)].load(ordering: .relaxed)
+        cells[openStreamsIndex(method)].load(ordering: .relaxed)
     }
 
     func errors(of method: Int) -> [String: Int] { errors.withLock { $0[method] ?? [:] } }

@@ -28,11 +28,11 @@ package final class MetricsRegistry: MetricsFactory {
 
     /// Returns the counter of `metric`, which is shared by all callers with the same labels.
     package func counter(_ metric: Metric, _ labels: MetricSamples.Labels = []) -> Counter {
-        declare(metric)
+        register(metric)
         return Counter(label: metric.name, dimensions: labels.map { ($0, $1) }, factory: self)
     }
 
-    private func declare(_ metric: Metric) {
+    private func register(_ metric: Metric) {
         state.withLock { $0.metrics[metric.name] = metric }
     }
 
@@ -72,15 +72,15 @@ package final class MetricsRegistry: MetricsFactory {
     package func destroyRecorder(_ handler: any RecorderHandler) { remove(handler) }
     package func destroyTimer(_ handler: any TimerHandler) { remove(handler) }
 
-    private func instrument<Made: Instrument>(
-        _ label: String, _ dimensions: [(String, String)], _ make: () -> Made
-    ) -> Made {
+    private func instrument<InstrumentType: Instrument>(
+        _ label: String, _ dimensions: [(String, String)], _ make: () -> InstrumentType
+    ) -> InstrumentType {
         let name = Self.prometheusName(label)
         let labels = dimensions.map { (name: Self.prometheusName($0.0), value: $0.1) }
             .sorted { $0.name < $1.name }
         let series = Series(name: name, labels: labels.flatMap { [$0.name, $0.value] })
         return state.withLock { state in
-            if let created = state.entries[series]?.instrument as? Made { return created }
+            if let created = state.entries[series]?.instrument as? InstrumentType { return created }
             let created = make()
             // A name has only one kind. The first wins, and a conflicting instrument is not exported.
             let isOfOtherKind = state.entries.contains {

@@ -38,7 +38,7 @@ package struct ActiveProducers: Sendable {
     {
         guard count > 0 else { return }
         try quota.check(
-            count * Self.footprint, mayOverdraw: areTransactional, for: principal.asOwner,
+            count * Self.footprint, mayOverdraw: areTransactional, for: principal.asQuotaOwner,
             else: .notEnoughReplicas)
     }
 
@@ -46,7 +46,7 @@ package struct ActiveProducers: Sendable {
         if let index = entries.index(forKey: id) {
             entries.values[index].lastWrite = now
         } else {
-            let entry = Entry(owner: principal.asOwner, lastWrite: now)
+            let entry = Entry(owner: principal.asQuotaOwner, lastWrite: now)
             entries[id] = entry
             quota.add(Self.footprint, to: entry.owner)
         }

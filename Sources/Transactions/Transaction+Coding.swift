@@ -49,7 +49,7 @@ extension Transaction {
         }
         if let previous {
             wire.previous = previous.producer.wire
-            wire.previousOutcome = previous.end.rawValue
+            wire.previousOutcome = previous.outcome.rawValue
             wire.isReinitialized = previous.isReinitialized
         }
         return wire
@@ -78,9 +78,9 @@ extension Transaction {
             participants.formUnion(
                 topic.partitions.map { .partition(TopicPartition(topic: id, partition: $0)) })
         }
-        if let end = EpochOutcome(rawValue: wire.previousOutcome) {
-            previous = Previous(
-                producer: try ProducerEpoch(wire.previous), end: end,
+        if let outcome = EpochOutcome(rawValue: wire.previousOutcome) {
+            previous = PreviousEpoch(
+                producer: try ProducerEpoch(wire.previous), outcome: outcome,
                 isReinitialized: wire.isReinitialized)
         }
     }

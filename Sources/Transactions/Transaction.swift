@@ -23,9 +23,9 @@ package struct Transaction: Equatable, Sendable {
         case unused
     }
 
-    struct Previous: Equatable, Sendable {
+    struct PreviousEpoch: Equatable, Sendable {
         var producer: ProducerEpoch
-        var end: EpochOutcome
+        var outcome: EpochOutcome
         /// Whether the producer has reinitialized since.
         var isReinitialized = false
     }
@@ -41,7 +41,7 @@ package struct Transaction: Equatable, Sendable {
     package internal(set) var startedAt: Int64 = 0
     var changedAt: Int64 = 0
     /// The previous epoch, kept to recognize retries after a lost response.
-    var previous: Previous?
+    var previous: PreviousEpoch?
 
     /// Whether `read_committed` consumers may be waiting for the transaction.
     package var isUnfinished: Bool {
@@ -55,7 +55,7 @@ package struct Transaction: Equatable, Sendable {
     ///
     /// - Parameter id: the transactional id, of which each participant keeps a copy.
     func participantBytes(id: String) -> Int {
-        participants.reduce(participants.count * id.excessBytes) { sum, participant in
+        participants.reduce(participants.count * id.longIDOverhead) { sum, participant in
             guard case .group(let name) = participant else { return sum + 128 }
             return sum + 128 + name.footprint
         }
@@ -83,7 +83,7 @@ package struct Transaction: Equatable, Sendable {
         if let previous, previous.producer == caller {
             throw Failure(
                 .invalidProducerEpoch,
-                previous.end == .abortedByCoordinator
+                previous.outcome == .abortedByCoordinator
                     ? "the transaction of '\(id)' was aborted, because it was open for longer than"
                         + " \(timeout.milliseconds) ms or by an operator; initialize again"
                     : "epoch \(caller.epoch) of '\(id)' has ended; use the epoch from the last response"

@@ -141,7 +141,7 @@ package struct TransactionCoordinator: Sendable {
     private mutating func serve(_ next: ParkedRequest, for id: String) {
         do throws(Failure) {
             try checkTransactionalID(id)
-            if let done = try decide(next.request, for: id, by: next.caller) {
+            if let done = try handleRequest(next.request, for: id, by: next.caller) {
                 let response = TransactionResponse(producer: done.producer, number: done.number)
                 return output.responses.append((next.call, .success(response)))
             }
@@ -155,13 +155,14 @@ package struct TransactionCoordinator: Sendable {
     }
 
     /// - Returns: the state after the request; `nil` if it must wait for an ending transaction.
-    private mutating func decide(
+    private mutating func handleRequest(
         _ request: TransactionRequest, for id: String, by caller: Principal?
     ) throws(Failure) -> Transaction? {
         switch request {
-        case .initialize(let timeout, let resuming, let spareID):
+        case .initialize(let timeout, let resuming, let spareProducerID):
             return try initialize(
-                id, by: caller, timeout: timeout, resuming: resuming, spareID: spareID)
+                id, by: caller, timeout: timeout, resuming: resuming,
+                spareProducerID: spareProducerID)
         case .add(let participants, let producer):
             return try add(participants, to: try transaction(id, of: producer), of: id)
         case .verify(let participant, let producer):
@@ -174,8 +175,8 @@ package struct TransactionCoordinator: Sendable {
                 )
             }
             return transaction
-        case .end(let commits, let producer, let spareID):
-            return try end(id, commits: commits, by: producer, spareID: spareID)
+        case .end(let commits, let producer, let spareProducerID):
+            return try end(id, commits: commits, by: producer, spareProducerID: spareProducerID)
         case .endInSameEpoch(let commits, let producer):
             return try endInSameEpoch(try transaction(id, of: producer), of: id, commits: commits)
         case .abort:
@@ -199,7 +200,7 @@ package struct TransactionCoordinator: Sendable {
 
     private mutating func initialize(
         _ id: String, by caller: Principal?, timeout: Duration, resuming: ProducerEpoch?,
-        spareID: Int64
+        spareProducerID: Int64
     ) throws(Failure) -> Transaction? {
         guard timeout >= .milliseconds(1), timeout <= settings.maxTimeout else {
             throw Failure(
@@ -207,13 +208,13 @@ package struct TransactionCoordinator: Sendable {
                 "the transaction timeout must be 1 to \(settings.maxTimeout.milliseconds) ms"
                     + " (transaction.max.timeout.ms), not \(timeout.milliseconds)")
         }
-        let spare = ProducerEpoch(id: spareID, epoch: 0)
+        let spare = ProducerEpoch(id: spareProducerID, epoch: 0)
         guard var transaction = transactions[id] else {
-            evictIdleIDs(of: caller?.asOwner ?? .anonymous)
+            evictIdleIDs(of: caller?.asQuotaOwner ?? .anonymous)
             try accounts.admit(Self.footprint(ofID: id), to: id, by: caller, else: .policyViolation)
             var first = Transaction(producer: spare, timeout: timeout)
             first.previous = resuming.map {
-                .init(producer: $0, end: .unused, isReinitialized: true)
+                .init(producer: $0, outcome: .unused, isReinitialized: true)
             }
             return store(first, of: id)
         }
@@ -237,27 +238,29 @@ package struct TransactionCoordinator: Sendable {
             transaction.producer =
                 transaction.producer.isExhausted ? spare : transaction.producer.bumped
             // T14: keep the outcome, because a commit whose response was lost may still be retried after this.
-            let end = transaction.previous.flatMap { $0.producer == resuming ? $0.end : nil }
+            let outcome = transaction.previous.flatMap {
+                $0.producer == resuming ? $0.outcome : nil
+            }
             transaction.previous = resuming.map {
-                .init(producer: $0, end: end ?? .unused, isReinitialized: true)
+                .init(producer: $0, outcome: outcome ?? .unused, isReinitialized: true)
             }
             transaction.timeout = timeout
             transaction.phase = .empty
             // An id without a stored owner is transferred to its producer.
             if let caller, accounts.owner(of: id) == .anonymous {
-                accounts.setOwner(caller.asOwner, of: id)
+                accounts.setOwner(caller.asQuotaOwner, of: id)
             }
             return store(transaction, of: id)
         }
     }
 
     private mutating func add(
-        _ participants: [Participant], to known: Transaction, of id: String
+        _ participants: [Participant], to current: Transaction, of id: String
     ) throws(Failure) -> Transaction? {
-        var transaction = known
+        var transaction = current
         switch transaction.phase {
         case .ending: return nil
-        case .open: if participants.allSatisfy(known.participants.contains) { return known }
+        case .open: if participants.allSatisfy(current.participants.contains) { return current }
         case .empty, .ended: begin(&transaction)
         }
         transaction.participants.formUnion(participants)
@@ -275,7 +278,7 @@ package struct TransactionCoordinator: Sendable {
             try name.checkRepetitions(count, of: "groups in a transaction", else: .invalidRequest)
         }
         try participantAccounts.admit(
-            transaction.participantBytes(id: id) - known.participantBytes(id: id), to: id,
+            transaction.participantBytes(id: id) - current.participantBytes(id: id), to: id,
             by: accounts.owner(of: id), else: .throttlingQuotaExceeded)
         return store(transaction, of: id)
     }
@@ -287,19 +290,19 @@ package struct TransactionCoordinator: Sendable {
     }
 
     private mutating func end(
-        _ id: String, commits: Bool, by producer: ProducerEpoch, spareID: Int64?
+        _ id: String, commits: Bool, by producer: ProducerEpoch, spareProducerID: Int64?
     ) throws(Failure) -> Transaction? {
-        let end: Transaction.EpochOutcome = commits ? .committed : .aborted
-        if let known = transactions[id], let previous = known.previous,
+        let outcome: Transaction.EpochOutcome = commits ? .committed : .aborted
+        if let current = transactions[id], let previous = current.previous,
             previous.producer == producer
         {
             // T8: a retry after a lost response must not end the next transaction, which may be open.
-            if previous.end == end { return known }
+            if previous.outcome == outcome { return current }
             // As in Kafka, a producer whose transaction the coordinator aborted continues in the markers' epoch.
-            if !commits, previous.end == .abortedByCoordinator, !producer.isExhausted {
-                return known
+            if !commits, previous.outcome == .abortedByCoordinator, !producer.isExhausted {
+                return current
             }
-            if previous.end == .committed || previous.end == .aborted {
+            if previous.outcome == .committed || previous.outcome == .aborted {
                 throw .conflictingOutcome(id, commits: !commits)
             }
         }
@@ -313,23 +316,23 @@ package struct TransactionCoordinator: Sendable {
             begin(&transaction)
         }
         if producer.isExhausted {
-            guard let spareID else {
+            guard let spareProducerID else {
                 throw Failure(.coordinatorNotAvailable, "there is no new producer id; try again")
             }
-            transaction.producer = ProducerEpoch(id: spareID, epoch: 0)
+            transaction.producer = ProducerEpoch(id: spareProducerID, epoch: 0)
         } else {
             transaction.producer = producer.bumped
         }
-        transaction.previous = .init(producer: producer, end: end)
+        transaction.previous = .init(producer: producer, outcome: outcome)
         transaction.phase = .ending(
             Decision(commits: commits, producer: producer.bumped, keepsEpoch: false))
         return store(transaction, of: id)
     }
 
     private mutating func endInSameEpoch(
-        _ known: Transaction, of id: String, commits: Bool
+        _ current: Transaction, of id: String, commits: Bool
     ) throws(Failure) -> Transaction {
-        var transaction = known
+        var transaction = current
         switch transaction.phase {
         case .empty:
             throw .notOpen(id, transaction)
@@ -354,7 +357,7 @@ package struct TransactionCoordinator: Sendable {
     ) -> Transaction {
         var transaction = open
         transaction.producer = open.producer.bumped
-        transaction.previous = producer.map { .init(producer: $0, end: .abortedByCoordinator) }
+        transaction.previous = producer.map { .init(producer: $0, outcome: .abortedByCoordinator) }
         transaction.phase = .ending(
             Decision(commits: false, producer: transaction.producer, keepsEpoch: false))
         return store(transaction, of: id)

@@ -44,16 +44,16 @@ package struct Decision: Hashable, Sendable {
 package enum TransactionRequest: Equatable, Sendable {
     /// Initializes a producer and fences its predecessor (T5), or bumps the epoch of `resuming` (KIP-360).
     ///
-    /// `spareID` is an unused producer id, in case one is needed.
-    case initialize(timeout: Duration, resuming: ProducerEpoch?, spareID: Int64)
+    /// `spareProducerID` is an unused producer id, in case one is needed.
+    case initialize(timeout: Duration, resuming: ProducerEpoch?, spareProducerID: Int64)
     /// Adds participants to the open transaction, starting one if needed.
     case add([Participant], by: ProducerEpoch)
     /// Asks whether a participant is in the open transaction (T9).
     case verify(Participant, by: ProducerEpoch)
     /// Commits or aborts, and bumps the producer epoch (KIP-890).
     ///
-    /// `spareID` is required if the producer `isExhausted`.
-    case end(commits: Bool, by: ProducerEpoch, spareID: Int64?)
+    /// `spareProducerID` is required if the producer `isExhausted`.
+    case end(commits: Bool, by: ProducerEpoch, spareProducerID: Int64?)
     /// Commits or aborts without an epoch bump (transaction version 1).
     case endInSameEpoch(commits: Bool, by: ProducerEpoch)
     /// An operator aborts the open transaction.

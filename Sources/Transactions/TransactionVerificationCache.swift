@@ -25,27 +25,30 @@ package struct TransactionVerificationCache: Sendable {
         var participant: Participant
     }
 
-    private var open: [Key: (entry: Entry, number: Int64)] = [:]
+    private var openTransactions: [Key: (entry: Entry, number: Int64)] = [:]
     /// For each verification in flight, the highest transaction number whose marker has arrived since it started.
-    private var verifying: [Key: Int64] = [:]
+    private var pendingVerifications: [Key: Int64] = [:]
 
     package init() {}
 
     /// Returns the number of the open transaction; `nil` if it must be verified first.
     package func number(of entry: Entry) -> Int64? {
-        open[entry.key].flatMap { $0.entry == entry ? $0.number : nil }
+        openTransactions[entry.key].flatMap { $0.entry == entry ? $0.number : nil }
     }
 
     /// Records that a verification has started; at most one per key may be in flight.
-    package mutating func startVerification(for entry: Entry) { verifying[entry.key] = -1 }
+    package mutating func startVerification(for entry: Entry) {
+        pendingVerifications[entry.key] = -1
+    }
 
     /// - Parameter number: `nil` if the coordinator rejected the request or did not respond.
     package mutating func completeVerification(for entry: Entry, number: Int64?) {
-        guard let ended = verifying.removeValue(forKey: entry.key), let number, number > ended
+        guard let ended = pendingVerifications.removeValue(forKey: entry.key), let number,
+            number > ended
         else {
             return
         }
-        open[entry.key] = (entry, number)
+        openTransactions[entry.key] = (entry, number)
     }
 
     /// Handles a transaction marker.
@@ -54,9 +57,9 @@ package struct TransactionVerificationCache: Sendable {
     package mutating func end(producerID: Int64, in participant: Participant, number: Int64) -> Bool
     {
         let key = Key(producerID: producerID, participant: participant)
-        if let known = open[key], known.number > number { return false }
-        open[key] = nil
-        verifying[key] = verifying[key].map { max($0, number) }
+        if let known = openTransactions[key], known.number > number { return false }
+        openTransactions[key] = nil
+        pendingVerifications[key] = pendingVerifications[key].map { max($0, number) }
         return true
     }
 }

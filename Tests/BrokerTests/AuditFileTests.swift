@@ -80,7 +80,7 @@ import Testing
             let audit = ChangeAudit(
                 file: file, caller: caller(user), operation: "o",
                 failure: ChangeAudit.clientDisconnected)
-            #expect(audit.mayBeChange == (user == "alice"))
+            #expect(audit.mayHaveChangedState == (user == "alice"))
             audit.record("cluster", details)
         }
         await file.flush(within: .seconds(60))

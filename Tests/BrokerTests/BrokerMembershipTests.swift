@@ -72,7 +72,7 @@ import Testing
                 }
             }
             #expect(before.epoch == .none || membership.epoch == before.epoch)
-            #expect(membership.confirmedAt >= before.confirmedAt)
+            #expect(membership.lastAcknowledgedHeartbeatAt >= before.lastAcknowledgedHeartbeatAt)
             if before.end != nil { #expect(membership.end == before.end) }
         }
     }

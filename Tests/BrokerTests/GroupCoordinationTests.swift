@@ -153,7 +153,7 @@ struct GroupCoordinationTests {
             let leader = try #require(try cluster.partition(offsetsPartition).leader)
             cluster.setStatus(
                 BrokerSessionStatus(
-                    isFenced: false, silence: .seconds(9), sessionTimeout: .seconds(3)),
+                    isFenced: false, timeSinceHeartbeat: .seconds(9), sessionTimeout: .seconds(3)),
                 of: leader)
             for offset in 1...2 as ClosedRange<Int64> {
                 let result = try await clients[1].commit(

@@ -358,7 +358,7 @@ struct LiveConfigTests {
                 peers: BrokerPeers(
                     eventLoop: MultiThreadedEventLoopGroup.singleton.next(), logger: logger),
                 maxFetchBytes: 5000)
-            #expect(service.fetchBytes(wanted: nil) == 5000)
+            #expect(service.maxResponseBytes(requested: nil) == 5000)
             for (offset, (resource, value, expected)) in [
                 (ConfigResource.clusterDefault, "4000", 4000), (.broker(2), "1500", 4000),
                 (.broker(1), "2000", 2000),
@@ -370,9 +370,9 @@ struct LiveConfigTests {
                         baseOffset: Offset(Int64(offset)), nextOffset: Offset(Int64(offset + 1)),
                         epoch: 1, appendTimestamp: 0,
                         records: [MetadataRecord.config(change).encoded()]))
-                #expect(service.fetchBytes(wanted: nil) == expected)
+                #expect(service.maxResponseBytes(requested: nil) == expected)
             }
-            #expect(service.fetchBytes(wanted: 100) == 100)
+            #expect(service.maxResponseBytes(requested: 100) == 100)
         }
     }
 }

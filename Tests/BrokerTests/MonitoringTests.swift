@@ -23,9 +23,10 @@ struct MonitoringTests {
     }
 
     @Test func aBrokerMayStopWhileEnoughOthersAreInSync() throws {
-        #expect(try image(isr: [1, 2, 3], leader: 1).safetyOfStop(of: 1) == .healthy)
-        #expect(try image(isr: [2, 3], leader: 2).safetyOfStop(of: 1) == .healthy)
-        guard case .unhealthy(let reason) = try image(isr: [1, 2], leader: 1).safetyOfStop(of: 1)
+        #expect(try image(isr: [1, 2, 3], leader: 1).safeToStopStatus(of: 1) == .healthy)
+        #expect(try image(isr: [2, 3], leader: 2).safeToStopStatus(of: 1) == .healthy)
+        guard
+            case .unhealthy(let reason) = try image(isr: [1, 2], leader: 1).safeToStopStatus(of: 1)
         else {
             Issue.record("min ISR is 2, so broker 1 must not be safe to stop")
             return
@@ -40,10 +41,10 @@ struct MonitoringTests {
                 id: id, incarnation: .random(), epoch: 9, host: "h", port: 1, fenced: false)
             try image.apply(.registerBroker(broker), at: image.nextOffset)
         }
-        #expect(image.safetyOfStop(of: 1, ready: [2: 9, 3: 9]) == .healthy)
-        #expect(image.safetyOfStop(of: 1, ready: [1: 9, 2: 9]) != .healthy)
+        #expect(image.safeToStopStatus(of: 1, ready: [2: 9, 3: 9]) == .healthy)
+        #expect(image.safeToStopStatus(of: 1, ready: [1: 9, 2: 9]) != .healthy)
         // Broker 3 was ready before its restart.
-        #expect(image.safetyOfStop(of: 1, ready: [1: 9, 2: 9, 3: 4]) != .healthy)
+        #expect(image.safeToStopStatus(of: 1, ready: [1: 9, 2: 9, 3: 4]) != .healthy)
     }
 
     @Test func copiesAreStalledWhenNoLagDecreases() {
@@ -64,8 +65,8 @@ struct MonitoringTests {
     }
 
     @Test func withAnEmptyISRNoReplicaIsSafeToStop() throws {
-        #expect(try image(isr: [], leader: nil).safetyOfStop(of: 3) != .healthy)
-        #expect(try image(isr: [], leader: nil).safetyOfStop(of: 4) == .healthy)
+        #expect(try image(isr: [], leader: nil).safeToStopStatus(of: 3) != .healthy)
+        #expect(try image(isr: [], leader: nil).safeToStopStatus(of: 4) == .healthy)
     }
 
     @Test func unhealthyPartitionsAreCounted() throws {

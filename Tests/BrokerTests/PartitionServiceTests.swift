@@ -168,7 +168,8 @@ import Transactions
                         peers: peers, maxFetchBytes: 1 << 20,
                         brokerStatus: {
                             BrokerSessionStatus(
-                                isFenced: isFenced, silence: .zero, sessionTimeout: .seconds(9))
+                                isFenced: isFenced, timeSinceHeartbeat: .zero,
+                                sessionTimeout: .seconds(9))
                         }),
                     peers: peers))
         }

@@ -33,7 +33,7 @@ import Testing
     }
 
     private func groups(_ request: WireProduceRequest, partitions: Int = 4) throws
-        -> [ReadableRecords.Group]
+        -> [ReadableRecords.PartitionBatch]
     {
         try ReadableRecords.batches(
             of: ProduceRequestView(protobuf: PayloadEncoding.protobuf.encode(request)),

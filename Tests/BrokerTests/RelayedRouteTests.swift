@@ -14,7 +14,7 @@ import Testing
         #expect(route.next(now: now) == .leader(selectsReplica: true))
         var pauses: [Int64] = []
         for _ in 0..<8 {
-            route.suggested(2, now: now)
+            route.recordPreferredReplica(2, now: now)
             #expect(route.next(now: now) == .replica(2))
             let failedAt = now
             route.replicaFailed(now: now)
@@ -26,7 +26,7 @@ import Testing
         }
         #expect(pauses == [1, 2, 4, 8, 16, 32, 60, 60])
         // The backoff is reset after a replica has served for a while.
-        route.suggested(2, now: now)
+        route.recordPreferredReplica(2, now: now)
         now = now + .minutes(3)
         route.replicaFailed(now: now)
         #expect(route.next(now: now + .seconds(1)) == .leader(selectsReplica: true))
@@ -35,7 +35,7 @@ import Testing
     @Test func replicaIsReselectedPeriodically() {
         for replica in [nil, 2] as [NodeID?] {
             var route = RelayedRoute(prefersNearby: true)
-            route.suggested(replica, now: Self.start)
+            route.recordPreferredReplica(replica, now: Self.start)
             let step =
                 replica.map { RelayedRoute.Step.replica($0) } ?? .leader(selectsReplica: false)
             #expect(route.next(now: Self.start + .minutes(4)) == step)

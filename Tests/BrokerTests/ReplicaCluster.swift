@@ -166,7 +166,7 @@ final class ReplicaCluster: Sendable {
             state.registrations += 1
             return BrokerEpoch(1_000 + state.registrations)
         }
-        manager.registered(epoch: epoch, hasLostDirectories: hasLostDirectories)
+        manager.recordRegistration(epoch: epoch, hasLostDirectories: hasLostDirectories)
         if mayMetadataBeOlder { try await control.submit { manager.markMetadataStale() }.get() }
         let registration = BrokerRegistration(
             id: id, incarnation: .random(), epoch: epoch, host: "127.0.0.1", port: server.port,
@@ -360,7 +360,7 @@ final class ReplicaCluster: Sendable {
                 current.partitionEpoch == change.partitionEpoch,
                 !change.isr.contains(where: { current.offlineReplicas.contains($0.broker) })
             else {
-                outcomes[change.id] = ISRProposalOutcome(refusal: .invalidUpdateVersion)
+                outcomes[change.id] = ISRProposalOutcome(error: .invalidUpdateVersion)
                 continue
             }
             commit([

@@ -172,8 +172,8 @@ import Testing
                 """
         let node = try load(imported(text))
         #expect(node.authorization == .enforce && node.authenticatesNodes)
-        #expect(node.forListener("SSL").clientCertificates == .required)
-        #expect(node.forListener("SASL_SSL").clientCertificates == .disabled)
+        #expect(node.forListener("SSL").clientAuth == .required)
+        #expect(node.forListener("SASL_SSL").clientAuth == .disabled)
         #expect(node.tlsKey == "/k.jks.pem" && node.principalMappingRules == "RULE:CN=(\\w+)/$1/")
     }
 
@@ -192,8 +192,8 @@ import Testing
             broker + secured
                 + "ssl.client.auth=required\ncluster.node.principals=User:n\nlistener.name.sasl_ssl.ssl.ca.location=clients"
         )
-        #expect(node.trustedNodes(onListener: "SSL").count == 1)
-        #expect(node.trustedNodes(onListener: "SASL_SSL").isEmpty)
+        #expect(node.trustedNodePrincipals(onListener: "SSL").count == 1)
+        #expect(node.trustedNodePrincipals(onListener: "SASL_SSL").isEmpty)
     }
 
     @Test func jaasOptionsMayBeQuotedAndEscaped() {

@@ -110,7 +110,7 @@ import Testing
             var update = PartitionLeaderElection(
                 id: TopicPartition(topic: topic.id, partition: 0), state: state,
                 minInSyncReplicas: 2)
-            update.prefersFirstReplica = true
+            update.electsPreferredReplica = true
             return update.change(readiness: readiness, isActive: { _ in true })?.election
                 == .preferred
         }

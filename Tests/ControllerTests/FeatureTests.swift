@@ -24,7 +24,7 @@ import Testing
     /// A cluster at level 6, whose brokers 1 and 2 support all levels of this release.
     private func cluster() throws -> TestCluster {
         var cluster = TestCluster()
-        cluster.commit(cluster.state.takeOver())
+        cluster.commit(cluster.state.activate())
         try cluster.start(1)
         try cluster.start(2)
         return cluster
@@ -40,8 +40,8 @@ import Testing
 
     @Test func initialLevelIsRecordedOnce() {
         var cluster = TestCluster()
-        cluster.commit(cluster.state.takeOver())
-        cluster.commit(cluster.state.takeOver())
+        cluster.commit(cluster.state.activate())
+        cluster.commit(cluster.state.activate())
         #expect(cluster.log == [.featureLevel(name: "metadata.version", level: 6)])
         #expect(cluster.image.featureLevel == 6)
     }

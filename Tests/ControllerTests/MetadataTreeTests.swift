@@ -11,7 +11,7 @@ import Testing
 
     init() throws {
         var cluster = TestCluster()
-        cluster.commit(cluster.state.takeOver())
+        cluster.commit(cluster.state.activate())
         try cluster.raiseLevel(to: 6)
         for id in [1, 2, 10] as [NodeID] { try cluster.start(id, rack: "r\(id)") }
         try cluster.create("t", configs: ["retention.ms": "5"], assignments: [[2, 1], [10, 1]])

@@ -130,7 +130,7 @@ import Testing
         let restored = try cluster.state.restoreTopic(
             LostTopic(id: topic, name: "t", copies: copies))
         // Bypasses the usual checks, because an operator may choose a leader from outside the ISR (C9).
-        cluster.state.adopt(restored)
+        cluster.state.applySpeculatively(restored)
         #expect(try cluster.partition("t").leader == 1)
         #expect(try cluster.partition("t").leaderEpoch == 3)
     }
@@ -173,7 +173,7 @@ import Testing
             ]
         ])
         #expect(try cluster.partition("t").replicas == [2, 3])
-        #expect(cluster.image.reassigned.isEmpty)
+        #expect(cluster.image.reassigningPartitions.isEmpty)
     }
 
     @Test("Where the metadata is older than the logs, the best log leads in a later epoch")

@@ -76,7 +76,7 @@ struct TestCluster {
             largestBatch = max(largestBatch, batch.reduce(0) { $0 + $1.encoded().count })
             checkInvariants(from: before, to: committed, state.options)
         }
-        state.adopt(result)
+        state.applySpeculatively(result)
         #expect(state.image == committed)
         checkElections(state.image)
         return result.reply
@@ -110,7 +110,7 @@ struct TestCluster {
     mutating func failOver() throws {
         state = ControllerState(
             image: try replayed(), options: state.options, now: now, generator: state.generator)
-        commit(state.takeOver())
+        commit(state.activate())
     }
 
     /// The image that a node gets from the log.
@@ -281,7 +281,7 @@ func checkInvariants(from old: MetadataImage, to new: MetadataImage, _ options: 
             var name: String { "\(topic.name)-\(number): \(state)" }
             check(state.violatedInvariant == nil, "C8 \(name)")
             let minimum = new.minInSyncReplicas(
-                topic: topic.name, replicas: state.settledReplicas.count)
+                topic: topic.name, replicas: state.originalReplicas.count)
             if state.isr.count >= minimum {
                 check(state.eligibleLeaderReplicas.isEmpty, "C8 \(name)")
             }

@@ -12,7 +12,7 @@ struct GroupLimitTests {
     private func quota(_ bytes: Int, percent: Int = 50) -> StateQuota {
         StateQuota(
             "groups", setting: "group.state.max.bytes",
-            limit: .init(bytes: bytes, percentPerPrincipal: percent), keepsReserve: true)
+            limit: .init(bytes: bytes, percentPerPrincipal: percent), reservesHeadroom: true)
     }
 
     /// Creates a classic group with one member, up to the stored assignment.

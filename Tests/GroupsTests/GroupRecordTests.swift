@@ -15,7 +15,7 @@ import Testing
         member.assignor = "mine"
         member.clientAssignors = ["mine"]
         member.epoch = 7
-        member.knownEpoch = 6
+        member.acknowledgedEpoch = 6
         member.assigned = [
             TopicPartition(topic: topic, partition: 0), TopicPartition(topic: .zero, partition: 3),
         ]

@@ -205,16 +205,16 @@ import Testing
         let pair = try Pair()
         let client = pair.client
         #expect(client.silentSince == nil)
-        client.confirmContact(within: .seconds(2))
+        client.pingUnlessSent(within: .seconds(2))
         let requestedAt = pair.loop.now
         pair.loop.advanceTime(by: .seconds(1))
         // It is too soon for another one.
-        client.confirmContact(within: .seconds(2))
+        client.pingUnlessSent(within: .seconds(2))
         #expect(client.silentSince == requestedAt)
         try pair.exchange()
         #expect(client.silentSince == nil && client.lastContact == requestedAt)
         pair.loop.advanceTime(by: .seconds(1))
-        client.confirmContact(within: .seconds(2))
+        client.pingUnlessSent(within: .seconds(2))
         #expect(client.silentSince == pair.loop.now)
         // Any input proves that the peer is alive, even if its PING acknowledgement is queued behind it.
         pair.loop.advanceTime(by: .seconds(1))

@@ -18,7 +18,7 @@ import Testing
     /// Returns `nil` if the guess is admitted.
     private mutating func guess(by caller: Caller, at now: MonotonicTime = .zero) -> Failure? {
         do {
-            try budget.admitGuess(at: root, by: caller, now: now)
+            try budget.admitPasswordAttempt(for: root, by: caller, now: now)
             return nil
         } catch {
             return error
@@ -92,7 +92,7 @@ import Testing
                     if ofChecks {
                         try budget.admitCheck(of: caller(connection), now: now)
                     } else {
-                        try budget.admitGuess(at: root, by: caller(connection), now: now)
+                        try budget.admitPasswordAttempt(for: root, by: caller(connection), now: now)
                     }
                     due[connection] = time + 50
                 } catch {

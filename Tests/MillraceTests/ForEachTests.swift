@@ -101,7 +101,7 @@ import Testing
             #expect(done.position?.offset == 2)
             let next = schedule.next()
             #expect(next == nil)
-            #expect(schedule.unfinished.isEmpty)
+            #expect(schedule.unprocessedBatches.isEmpty)
         }
     }
 

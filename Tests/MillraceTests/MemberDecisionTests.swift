@@ -42,7 +42,7 @@ struct MemberDecisionTests {
 
     private static func assigned(
         _ partitions: Int32..., topicID: String = "id"
-    ) -> [NamedPartition: MemberPartitions.Assigned] {
+    ) -> [NamedPartition: MemberPartitions.AssignedPartition] {
         Dictionary(
             uniqueKeysWithValues: partitions.map {
                 (name($0), .init(topicID: topicID, committed: nil))
@@ -62,15 +62,15 @@ struct MemberDecisionTests {
     @Test func retainedPartitionsAreUnaffected() {
         var partitions = Self.reading()
         let change = partitions.assign(Self.assigned(1, 2), until: Self.start)
-        #expect(change.leaving == [Self.name(0)])
-        #expect(partitions.nextStep(busy: { [Self.name(0)] }) == .take([Self.name(2)]))
+        #expect(change.revoked == [Self.name(0)])
+        #expect(partitions.nextStep(busy: { [Self.name(0)] }) == .start([Self.name(2)]))
         #expect(partitions.finishAssigning([Self.name(2)]).count == 1)
         // The application is still processing the revoked partition.
         #expect(partitions.nextStep(busy: { [Self.name(0)] }) == nil)
         #expect(!partitions.needsAcknowledgement)
         #expect(partitions.nextStep(busy: { [] }) == .release([Self.name(0)]))
         #expect(partitions.owned.map(\.partitions) == [[0, 1, 2]])
-        #expect(partitions.released([Self.name(0)], at: []) == [Self.name(0)])
+        #expect(partitions.finishReleasing([Self.name(0)], at: []) == [Self.name(0)])
         #expect(partitions.needsAcknowledgement)
         #expect(partitions.owned.map(\.partitions) == [[1, 2]])
     }
@@ -92,9 +92,9 @@ struct MemberDecisionTests {
         _ = partitions.nextStep(busy: { [] })
         _ = partitions.assign(Self.assigned(0, 1), until: Self.start)
         let offset = GroupOffset(topic: "t", partition: 0, offset: 7)
-        _ = partitions.released([Self.name(0)], at: [offset])
-        #expect(partitions.nextStep(busy: { [] }) == .take([Self.name(0)]))
-        #expect(partitions.finishAssigning([Self.name(0)]).map(\.from) == [offset])
+        _ = partitions.finishReleasing([Self.name(0)], at: [offset])
+        #expect(partitions.nextStep(busy: { [] }) == .start([Self.name(0)]))
+        #expect(partitions.finishAssigning([Self.name(0)]).map(\.committed) == [offset])
     }
 
     @Test func aPartitionNotReleasedInTimeIsLost() {
@@ -112,9 +112,9 @@ struct MemberDecisionTests {
         var partitions = Self.reading()
         let change = partitions.assign(Self.assigned(0, topicID: "another"), until: Self.start)
         #expect(change.lost == [Self.name(0)])
-        #expect(change.leaving == [Self.name(1)])
+        #expect(change.revoked == [Self.name(1)])
         #expect(partitions.nextStep(busy: { [] }) == .lose([Self.name(0)]))
-        #expect(partitions.nextStep(busy: { [] }) == .take([Self.name(0)]))
+        #expect(partitions.nextStep(busy: { [] }) == .start([Self.name(0)]))
     }
 
     // MARK: Commits

@@ -131,12 +131,12 @@ import Testing
         let accumulator = TestAccumulator(bufferBytes: 200)
         accumulator.setPartitionCount(1, of: "t")
         accumulator.add("t", value: "a")
-        #expect(accumulator.takeFreeSpace())
+        #expect(accumulator.shouldWakeSpaceWaiters())
         let large = String(repeating: "x", count: 160)
         #expect(accumulator.add("t", value: large) == .bufferFull)
-        #expect(!accumulator.takeFreeSpace())
+        #expect(!accumulator.shouldWakeSpaceWaiters())
         accumulator.release(try #require(accumulator.take()))
-        #expect(accumulator.takeFreeSpace())
+        #expect(accumulator.shouldWakeSpaceWaiters())
         #expect(accumulator.add("t", value: large) != .bufferFull)
     }
 
@@ -230,7 +230,7 @@ final class TestAccumulator {
 
     var usedBytes: Int { accumulator.usedBytes }
 
-    func takeFreeSpace() -> Bool { accumulator.takeFreeSpace() }
+    func shouldWakeSpaceWaiters() -> Bool { accumulator.shouldWakeSpaceWaiters() }
 
     func setPartitionCount(_ count: Int, of topic: String) {
         accumulator.setPartitionCount(count, of: topic)

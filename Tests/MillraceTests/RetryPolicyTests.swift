@@ -38,9 +38,9 @@ import Testing
         let backoff = Backoff.jittered(initial: .milliseconds(10), limit: .milliseconds(200))
         let full = [10, 20, 40, 80, 160, 200, 200].map { Duration.milliseconds($0) }
         for (failures, limit) in zip(1..., full) {
-            let pause = backoff.pause(after: failures)
+            let pause = backoff.delay(after: failures)
             #expect(pause <= limit && pause >= limit * 4 / 5)
         }
-        #expect(backoff.pause(after: .max) <= .milliseconds(200))
+        #expect(backoff.delay(after: .max) <= .milliseconds(200))
     }
 }

@@ -47,7 +47,7 @@ import Testing
     }
 
     @Test func anOverflowingLagSaturates() {
-        var progress = ConsumerProgress(ConsumerConfiguration(), awaitsReader: false)
+        var progress = ConsumerProgress(ConsumerConfiguration(), marksProcessedOnNextRead: false)
         let name = TopicPartition(topic: "t", partition: 0)
         progress.add(1, name)
         progress.started(1, at: ReadPosition(offset: Offset(.min), epoch: nil))

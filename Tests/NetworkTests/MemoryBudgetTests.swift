@@ -93,7 +93,7 @@ import Testing
 
     @Test func anAuthenticatedNodeIsNeitherRejectedNorEvicted() {
         let (node, client) = (open("node"), open("client"))
-        node.protect()
+        node.exemptFromEviction()
         client.take(15 << 20)
         #expect(node.admit(50 << 20, to: .nodes))
         node.take(20 << 20, from: .responses)
@@ -167,14 +167,14 @@ import Testing
             let taken = memory.take(Self.megabyte, for: try #require(consumer.id)) { [world] _ in
                 world.record("admit")
             }
-            if case .share(let share) = taken { granted.append(share) }
+            if case .granted(let share) = taken { granted.append(share) }
         }
         for share in granted { share.resize(to: Self.megabyte) }
         #expect(granted.count == 6 && events.isEmpty)
         pass(.seconds(2))
         for account in [large] + consumers[1..<6] { account.sent(64 << 10) }
         pass(.seconds(2))
-        memory.update { $0.evictForReaders() }
+        memory.update { $0.evictForResponseWaiters() }
         #expect(events.filter { $0 != "admit" } == ["evict 0"])
         withExtendedLifetime((response, granted)) {}
     }

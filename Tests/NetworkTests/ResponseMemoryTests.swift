@@ -60,19 +60,19 @@ import Testing
         switch memory.take(
             bytes, for: ObjectIdentifier(connection), orLater: { grants.take(name, $0) })
         {
-        case .share(let share):
+        case .granted(let share):
             grants.take(name, share)
             return nil
-        case .waits(let waiter):
+        case .queued(let waiter):
             return waiter
         }
     }
 
-    @Test func takeNowGrantsOnlyFreeMemory() {
+    @Test func reserveWithoutWaitingGrantsOnlyFreeMemory() {
         let memory = budget(forReads: 1 << 20)
-        let first = memory.takeNow(1 << 20, for: ObjectIdentifier(one))
-        #expect(memory.takeNow(1 << 20, for: ObjectIdentifier(one)) == nil)
-        let second = memory.takeNow(1 << 20, for: ObjectIdentifier(other))
+        let first = memory.reserveWithoutWaiting(1 << 20, for: ObjectIdentifier(one))
+        #expect(memory.reserveWithoutWaiting(1 << 20, for: ObjectIdentifier(one)) == nil)
+        let second = memory.reserveWithoutWaiting(1 << 20, for: ObjectIdentifier(other))
         #expect(second?.byteCount == MemoryBudget.minReadBytes)
         #expect(first?.byteCount == 1 << 20)
     }
@@ -128,7 +128,7 @@ import Testing
         let memory = budget(forReads: 1_000)
         let grants = Grants()
         guard
-            case .share(let share) = memory.take(
+            case .granted(let share) = memory.take(
                 900, for: ObjectIdentifier(one), orLater: { _ in })
         else {
             Issue.record("it had to wait")

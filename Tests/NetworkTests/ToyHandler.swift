@@ -32,7 +32,7 @@ final class Echo: ChannelInboundHandler, ServedConnection {
 
     private let channel: any Channel
     private(set) var isBusy = false
-    private(set) var requestMark = 0
+    private(set) var requestSequence = 0
     private var isEnding = false
 
     init(_ channel: any Channel) {
@@ -45,7 +45,7 @@ final class Echo: ChannelInboundHandler, ServedConnection {
             switch byte {
             case UInt8(ascii: "("):
                 isBusy = true
-                requestMark += 1
+                requestSequence += 1
             case UInt8(ascii: ")"): isBusy = false
             default: break
             }

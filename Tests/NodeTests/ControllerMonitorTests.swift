@@ -17,8 +17,8 @@ struct ControllerMonitorTests {
             voter.lastCaughtUpTimestamp = 1_000_000 - silence
             return voter
         }
-        return ControllerMonitor.safetyOfStop(
-            of: controller, in: quorum, maxSilence: .seconds(2))
+        return ControllerMonitor.safeToStopStatus(
+            of: controller, in: quorum, fetchTimeout: .seconds(2))
     }
 
     @Test func aMajorityOfLiveVotersHasToRemain() {

@@ -29,7 +29,7 @@ struct QuorumComponentTests {
             // A verified leader resets the timer.
             if time == 111 { verification.markVerified(1, in: 5) }
             decisions.append(
-                verification.refuseLeader(now: seconds(time), fetchTimeout: .seconds(2)))
+                verification.rejectLeader(now: seconds(time), fetchTimeout: .seconds(2)))
         }
         #expect(
             decisions == [
@@ -64,11 +64,11 @@ struct QuorumComponentTests {
         #expect(wereRaised == [true, true, true, false])
         // The first one is still being written.
         written.append(checkpoint.beginWriting())
-        #expect(checkpoint.unwritten == commits[2])
+        #expect(checkpoint.pendingWrite == commits[2])
         checkpoint.endWriting()
         written.append(checkpoint.beginWriting())
         #expect(written == [nil, commits[0], nil, commits[2]])
-        #expect(checkpoint.unwritten == nil)
+        #expect(checkpoint.pendingWrite == nil)
     }
 
     @Test func aDeferredCheckpointIsWrittenOnceAllowed() {
@@ -77,7 +77,7 @@ struct QuorumComponentTests {
         let isRaised = checkpoint.raise(to: ObservedCommit(endOffset: 5, epoch: 1))
         #expect(isRaised)
         let early = checkpoint.beginWriting()
-        #expect(early == nil && checkpoint.unwritten == nil && checkpoint.isNew)
+        #expect(early == nil && checkpoint.pendingWrite == nil && checkpoint.isNew)
         checkpoint.isDeferred = false
         let written = checkpoint.beginWriting()
         #expect(written?.endOffset == 5 && !checkpoint.isNew)
@@ -105,14 +105,14 @@ struct QuorumComponentTests {
     @Test func aLeaderHintAppliesUntilItsVoterEntryChanges() throws {
         var addresses = PeerAddresses(local: 1, listener: nil, bootstrapServers: [])
         let old = try #require(VoterSet([voter(1, port: 1), voter(2, port: 2)]))
-        addresses.adopt(old.voters)
+        addresses.updateVoters(old.voters)
         #expect(addresses.address(of: 2, in: old)?.port == 2)
         addresses.learn(Endpoint(host: "host", port: 20), of: 2)
         addresses.learn(Endpoint(host: "host", port: 0), of: 2)
-        addresses.adopt(old.voters)
+        addresses.updateVoters(old.voters)
         #expect(addresses.address(of: 2, in: old)?.port == 20)
         let new = try #require(VoterSet([voter(1, port: 1), voter(2, port: 3)]))
-        addresses.adopt(new.voters)
+        addresses.updateVoters(new.voters)
         #expect(addresses.address(of: 2, in: new)?.port == 3)
         #expect(addresses.address(of: 3, in: new) == nil)
     }
@@ -123,10 +123,10 @@ struct QuorumComponentTests {
         var contacted: [NodeID] = []
         for _ in 0..<7 {
             contacted.append(addresses.destination(for: 2))
-            addresses.missed(2)
+            addresses.recordVoteFailure(2)
         }
         #expect(contacted == [2, 2, 2, 2, -2, -3, 2])
-        addresses.found(2, at: -3, in: nil)
+        addresses.recordVoteResponse(2, at: -3, in: nil)
         #expect(addresses.destination(for: 2) == 2)
         #expect(addresses.address(of: 2, in: nil) == servers[1])
     }

@@ -10,8 +10,8 @@ import Testing
 struct MetadataLogDecisionTests {
     private func facts(
         isController: Bool = true, directoryFailure: LogError? = nil
-    ) -> MetadataLogFailureAction.Facts {
-        MetadataLogFailureAction.Facts(
+    ) -> MetadataLogFailureAction.Context {
+        MetadataLogFailureAction.Context(
             isController: isController, directoryFailure: directoryFailure, folder: "f", offset: 7)
     }
 

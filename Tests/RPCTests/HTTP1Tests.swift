@@ -58,7 +58,7 @@ struct HTTP1Tests {
 
     @Test func aRequestThatStopsArrivingDoesNotKeepItsConnection() async throws {
         var limits = RPCLimits()
-        limits.maxRequestPause = .milliseconds(20)
+        limits.requestStallTimeout = .milliseconds(20)
         let response = try await send(
             String(post("/test/Echo", "words").dropLast()), limits: limits)
         #expect(response.contains("has stopped arriving"))

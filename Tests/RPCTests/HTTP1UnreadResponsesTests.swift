@@ -36,11 +36,11 @@ import Testing
             channel.isWritable = false
             try channel.writeInbound(
                 ByteBuffer(string: String(repeating: request + "\r\n", count: 3)))
-            #expect(served.requestMark == 0)
+            #expect(served.requestSequence == 0)
             channel.isWritable = true
             channel.pipeline.fireChannelWritabilityChanged()
             channel.embeddedEventLoop.run()
-            #expect(served.requestMark == 3)
+            #expect(served.requestSequence == 3)
         }
     }
 

@@ -154,7 +154,7 @@ import Testing
     @Test(.timeLimit(.minutes(2)))
     func aStalledMessageLosesItsMemoryAndItsConnectionStays() async throws {
         var limits = RPCLimits()
-        (limits.maxRequestPause, limits.keepAliveInterval) = (.seconds(600), .seconds(600))
+        (limits.requestStallTimeout, limits.keepAliveInterval) = (.seconds(600), .seconds(600))
         try await Fixture.run(router, limits: limits, memory: memory) { fixture in
             let fields = Self.fields("/test/Echo", type: "application/grpc")
             let head = Self.frame(1, flags: 4, stream: 1, fields)

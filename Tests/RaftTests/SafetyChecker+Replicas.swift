@@ -12,7 +12,7 @@ extension SafetyChecker {
         _ replica: SimulatedReplica, all: [SimulatedReplica], now: MonotonicTime
     ) {
         guard let node = replica.node else { return }
-        if let reason = node.halted { fail("halt: \(replica.id) halts: \(reason)") }
+        if let reason = node.haltReason { fail("halt: \(replica.id) halts: \(reason)") }
         if let leader = node.leader {
             if let other = leaders[node.election.epoch], other != leader {
                 fail("R1: epoch \(node.election.epoch) is led by \(other) and \(leader)")

@@ -379,7 +379,7 @@ final class ScenarioRunner {
             highWatermark = node.highWatermark
         }
         text += " hw=\(highWatermark.map { "\($0)" } ?? "?")"
-        if let reason = node.halted { text += " halted: \(reason)" }
+        if let reason = node.haltReason { text += " halted: \(reason)" }
         output.append(text)
     }
 

@@ -116,7 +116,7 @@ final class SimulatedReplica {
 
     /// Checkpoints the durable log end, which peers may now rely on.
     func checkpointAcknowledged() {
-        if config.isDurable, node?.lostEnd == nil { disk.acknowledged = disk.durable }
+        if config.isDurable, node?.lostAcknowledgedEnd == nil { disk.acknowledged = disk.durable }
     }
 
     /// The sets in the newest snapshot, and in the log from its end on.

@@ -138,7 +138,7 @@ struct VoterPlanTests {
         fetch(Replica.key(3))
         #expect(check(successor: 3) == .passed)
         loseVoter3()
-        #expect(check(successor: 3) == .silent)
+        #expect(check(successor: 3) == .unresponsive)
     }
 
     @Test mutating func aSuccessorThatDoesNotCatchUpIsLagging() {

@@ -13,7 +13,7 @@ struct CorruptionRepairTests {
             assignment: PartitionAssignment(
                 replicas: [1, 2, 3], isr: [2, 3], offlineReplicas: [1], leader: 2, leaderEpoch: 4,
                 partitionEpoch: 7),
-            isKnown: true, removesNothing: false)
+            isAcknowledged: true, removesNothing: false)
         change(&repair)
         return repair.decision
     }
@@ -26,7 +26,7 @@ struct CorruptionRepairTests {
     @Test(arguments: [false, true])
     func aLogThatMayBeNeededIsKept(removesNothing: Bool) {
         let reasons: [(inout CorruptionRepair) -> Void] = [
-            { $0.isKnown = false },
+            { $0.isAcknowledged = false },
             { $0.assignment.leader = nil },
             { $0.assignment.leader = 1 },
             { $0.assignment.isr = [1, 2, 3] },
@@ -49,7 +49,7 @@ struct CorruptionRepairTests {
             assignment: PartitionAssignment(
                 replicas: [1, 2], isr: [], offlineReplicas: [1], leader: nil, leaderEpoch: 4,
                 partitionEpoch: 7),
-            isKnown: true, removesNothing: true)
+            isAcknowledged: true, removesNothing: true)
         for eligible in [[], [1], [2], [1, 2]] as [[NodeID]] {
             repair.assignment.eligibleLeaderReplicas = eligible
             #expect(repair.isOnlyCandidate == (eligible == [1]))
@@ -62,7 +62,7 @@ struct CorruptionRepairTests {
     ) -> RepairProbeResult {
         RepairProbeResult(
             content, corruptOffset: 50, logStartOffset: 10, highWatermark: 80,
-            leadersHighWatermark: highWatermark, leadersLogStart: logStart)
+            leaderHighWatermark: highWatermark, leaderLogStartOffset: logStart)
     }
 
     @Test func leaderHasToShowThatItHasTheRecords() {

@@ -56,11 +56,11 @@ final class LeaderHarness {
     /// Appends and flushes an `acks=all` write.
     func produce(to end: Offset) -> [PartitionLeader.Effect] {
         let effects = append(to: end)
-        commitAwaited(to: end)
+        recordPendingWrite(to: end)
         return effects + flush(to: end)
     }
 
-    func commitAwaited(to end: Offset) { leader.commitAwaited(to: end, now: now) }
+    func recordPendingWrite(to end: Offset) { leader.recordPendingWrite(to: end, now: now) }
 
     func append(to end: Offset) -> [PartitionLeader.Effect] {
         let lastContact = lastContact
@@ -113,7 +113,7 @@ final class LeaderHarness {
     }
 
     func settled(_ attempt: UInt64, _ outcome: ISRProposalOutcome) -> [PartitionLeader.Effect] {
-        check(leader.proposalSettled(attempt: attempt, outcome, now: now))
+        check(leader.proposalCompleted(attempt: attempt, outcome, now: now))
     }
 
     func accepted(_ attempt: UInt64, isr: [NodeID], partitionEpoch: PartitionEpoch)

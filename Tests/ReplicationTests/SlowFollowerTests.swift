@@ -173,7 +173,7 @@ struct SlowFollowerTests {
     @Test func noFollowerLeavesWhenTheLeadersOwnDiskIsSlow() {
         let leader = LeaderHarness()
         #expect(leader.append(to: 5) == [])
-        leader.commitAwaited(to: 5)
+        leader.recordPendingWrite(to: 5)
         #expect(leader.fetch(by: 2, at: 5).effects == [])
         #expect(leader.run(for: .seconds(5)) == [])
         #expect(leader.flush(to: 5) == [])
@@ -220,7 +220,7 @@ struct SlowFollowerTests {
         #expect(leader.fetch(by: 2, at: 5).effects == [])
         #expect(leader.run(for: .seconds(5)) == [])
         // A producer sends them again and does wait.
-        leader.commitAwaited(to: 5)
+        leader.recordPendingWrite(to: 5)
         #expect(leader.run(for: .milliseconds(520)) == [leader.proposal([1, 2])])
     }
 

@@ -8,7 +8,7 @@ import Testing
 struct ShareGroupLimitTests {
     private let quota = StateQuota(
         "share groups", setting: "share.state.max.bytes",
-        limit: .init(bytes: 200_000, percentPerPrincipal: 50), keepsReserve: true)
+        limit: .init(bytes: 200_000, percentPerPrincipal: 50), reservesHeadroom: true)
 
     @Test func newGroupsAreRefusedAlsoByTheNextCoordinatorUntilOneIsDeleted() throws {
         let mallory = Principal(name: "mallory")

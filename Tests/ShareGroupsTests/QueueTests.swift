@@ -112,7 +112,7 @@ import Testing
             try queue.step { coordinator, _ in try coordinator.delete("q") }
         }
         try queue.step {
-            _ = try $0.acknowledge([], by: "a", leaves: { _ in true }, in: "q", at: $1)
+            _ = try $0.acknowledge([], by: "a", isLeaving: { _ in true }, in: "q", at: $1)
         }
         try queue.step { coordinator, _ in try coordinator.delete("q") }
         try queue.takeOver()

@@ -75,7 +75,8 @@ struct TestShareGroup {
     {
         let result = try body(&coordinator, time)
         while true {
-            coordinator.allow(pages: usesPages, growth: coordinator.unfinishedCount < maxUnfinished)
+            coordinator.setLimits(
+                usesPages: usesPages, hasCapacity: coordinator.unfinishedCount < maxUnfinished)
             let output = coordinator.finishStep(at: time)
             log += coordinator.takeRecords().joined()
             for (call, response) in output.responses {
@@ -120,7 +121,7 @@ struct TestShareGroup {
                 coordinator.completeRead(.failed(reason: reason), of: read, at: time)
             }
             for letter in letters {
-                coordinator.failedToWrite(letter, reason: reason, at: time)
+                coordinator.recordDeadLetterFailure(letter, reason: reason, at: time)
                 coordinator.completeDeadLetter(letter, isWritten: false)
             }
         }

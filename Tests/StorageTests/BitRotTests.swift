@@ -205,7 +205,8 @@ struct EpochScanTests {
         for row in 0..<1_024 {
             let epochs = (0..<5).map { Int32(row >> ($0 * 2) & 3) - 1 }
             var sequence = BatchSequence(
-                at: BatchLocation(position: 0, known: .baseOffset(0)), epochs: scan(epochs).epochs
+                at: BatchLocation(position: 0, expected: .baseOffset(0)),
+                epochs: scan(epochs).epochs
             )
             let passed = headers(epochs).prefix { (try? sequence.accept($0)) != nil }
                 .map(\.leaderEpoch)
@@ -228,7 +229,7 @@ struct EpochScanTests {
 
     @Test func anEpochFileThatSeveralBatchesContradictIsForeign() {
         let foreign = scan([1, 1, 4, 4], known: [(1, 0), (3, 2)], below: 8)
-        #expect(foreign.isFileForeign)
+        #expect(foreign.isFileFromOtherLog)
         #expect(starts(foreign) == [[1, 0], [4, 4]])
     }
 }

@@ -99,7 +99,7 @@ func anAppendThatStartsWithinABatchIsAtomicUnderPowerLoss(seed: UInt64) throws {
     try follower.truncateFully(andStartAt: 13)
     try follower.appendAsFollower(try batchesOfALeader())
     let error = LogError.offsetOutOfRange(14, valid: 13...13)
-    #expect(throws: error) { try follower.prepareStart(14) }
+    #expect(throws: error) { try follower.prepareLogStartAdvance(14) }
     #expect(throws: error) { try follower.advanceLogStart(to: 14) }
     try follower.flush()
     try follower.advanceLogStart(to: 14)

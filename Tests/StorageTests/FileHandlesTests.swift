@@ -26,7 +26,7 @@ private func openFiles(below path: String) throws -> Int {
         let logs = try LogDirectory.open(
             directory.path, fileSystem: LimitedFileSystem(.local, handles: handles))
         var config = LogConfig()
-        config.tailBytes = 0
+        config.tailCacheBytes = 0
         let all = try (0..<1_000).map { partition in
             let log = try logs.createLog(
                 PartitionFolder(topic: "t", partition: Int32(partition)), topicID: .random(),

@@ -261,9 +261,9 @@ private final class Results: Sendable {
     var costs = FlushCosts(threads: 2)
     costs.recordLogSync(.milliseconds(1))
     costs.recordVolumeSync(10, .seconds(30), at: .zero)
-    #expect(costs.limit(10) <= .milliseconds(50))
+    #expect(costs.volumeSyncTimeout(10) <= .milliseconds(50))
     costs.recordLogSync(.seconds(30))
-    #expect(costs.limit(10) <= .milliseconds(50))
+    #expect(costs.volumeSyncTimeout(10) <= .milliseconds(50))
 }
 
 /// An event loop's calls to a log do not block while a thread syncs its folder.

@@ -16,15 +16,15 @@ struct LogCopyTests {
             Self.folder, topicID: topicID, brokerEpoch: 7, config: smallSegments(400))
         for round in 0..<20 { try log.append(2, epoch: round < 10 ? 1 : 2) }
         try log.flush()
-        let ticket = try #require(try log.prepareStart(5))
+        let ticket = try #require(try log.prepareLogStartAdvance(5))
         try ticket.perform()
-        _ = log.completeStart(ticket)
+        _ = log.completeLogStartAdvance(ticket)
         return log
     }
 
     private func open(_ path: String, on disk: any FileSystem) throws -> LogDirectory {
         let directory = try LogDirectory.open(path, fileSystem: disk)
-        try directory.forgetDeleted()
+        try directory.reconcileCheckpoints()
         for name in try directory.futureFolders() { try directory.removeFuture(name) }
         return directory
     }
@@ -41,11 +41,11 @@ struct LogCopyTests {
         let log = try makeLog(in: old)
         let copy = try LogCopy(of: Self.folder, from: old, to: new)
         try copy.copy(try #require(log.copyPlan()))
-        #expect(copy.missing(of: try #require(log.copyPlan())) == 0)
+        #expect(copy.remainingBytes(of: try #require(log.copyPlan())) == 0)
         #expect(copy.progress.copied == log.byteCount && copy.progress.total == log.byteCount)
         // Records are appended while the log is copied.
         for _ in 0..<10 { try log.append(3, epoch: 3) }
-        #expect(copy.missing(of: try #require(log.copyPlan())) > 0)
+        #expect(copy.remainingBytes(of: try #require(log.copyPlan())) > 0)
         let end = log.logEndOffset
         let leftover = try copy.finish(log, highWatermark: 30)
         #expect(try copies(in: [old, new]).map(\.path) == [new.path])
@@ -86,9 +86,9 @@ struct LogCopyTests {
         for _ in 0..<3 { try log.append(2, epoch: 4) }
         try copy.copy(try #require(log.copyPlan()))
         try log.flush()
-        let ticket = try #require(try log.prepareStart(17))
+        let ticket = try #require(try log.prepareLogStartAdvance(17))
         try ticket.perform()
-        if let retired = log.completeStart(ticket) {
+        if let retired = log.completeLogStartAdvance(ticket) {
             try retired.rename()
             try retired.remove()
         }
@@ -212,7 +212,7 @@ struct LogCopyTests {
                     .log(
                         LogCopyDecision.Copy(
                             identity: try #require(try directory.identity(of: "t-0")),
-                            isWanted: true, isTopicDeleted: false, isLedElsewhere: false,
+                            isAssigned: true, isTopicDeleted: false, isLedElsewhere: false,
                             hasRecords: directory.hasRecords("t-0"), hadRecords: true))
                 })
             let winner = found[try #require(decisions.firstIndex(of: .use))]

@@ -204,7 +204,7 @@ func theNextStartFinishesAnInterruptedDeletion(nameLength: Int) throws {
 
     let second = try LogDirectory.open(directory.path)
     #expect(second.checkpoint(of: folders[0].name).highWatermark == 3)
-    try second.forgetDeleted()
+    try second.reconcileCheckpoints()
     #expect(second.checkpoint(of: folders[0].name) == LogCheckpoint())
     #expect(second.checkpoint(of: folders[1].name).highWatermark == 3)
     #expect(second.checkpoint(of: folders[2].name).logStartOffset == 2)
@@ -234,7 +234,7 @@ func deletingALogFreesSpaceOnAFullDisk(isOpen: Bool) throws {
     let crashed = try directory.copy()
     let next = try LogDirectory.open(crashed.path)
     #expect(next.checkpoint(of: folder.name).highWatermark == 3)
-    try next.forgetDeleted()
+    try next.reconcileCheckpoints()
     #expect(next.checkpoint(of: folder.name) == LogCheckpoint())
 
     disk.fail(nil)

@@ -63,10 +63,10 @@ import Testing
     #expect(try log.texts().count == 3)
 }
 
-@Test(arguments: [0, 1 << 20]) func readsRespectTheirBounds(tailBytes: Int) throws {
+@Test(arguments: [0, 1 << 20]) func readsRespectTheirBounds(tailCacheBytes: Int) throws {
     let directory = try TemporaryDirectory()
     var config = smallSegments(1 << 20)
-    config.tailBytes = tailBytes
+    config.tailCacheBytes = tailCacheBytes
     let (log, _) = try Log.open(at: directory.path, config: config, afterCleanShutdown: false)
     for _ in 0..<50 { try log.append(3) }
     let size = makeBatch(3).readableBytes
@@ -95,7 +95,7 @@ import Testing
 @Test func theMemoryTailNeverSkipsBatches() throws {
     let directory = try TemporaryDirectory()
     var config = LogConfig()
-    config.tailBytes = 2_000
+    config.tailCacheBytes = 2_000
     let (log, _) = try Log.open(at: directory.path, config: config, afterCleanShutdown: false)
     var generator = SeededGenerator(seed: 4)
     for _ in 0..<300 {

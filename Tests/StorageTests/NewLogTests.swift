@@ -153,7 +153,7 @@ private struct Run {
 
     mutating func restart() throws {
         directory = try LogDirectory.open("/data", fileSystem: disk)
-        try directory.forgetDeleted()
+        try directory.reconcileCheckpoints()
         for leftover in try directory.deletedFolders() { try directory.removeDeleted(leftover) }
     }
 

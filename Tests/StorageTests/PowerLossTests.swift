@@ -51,7 +51,7 @@ struct LogRun {
         config = LogConfig()
         config.segmentBytes = 700
         config.indexIntervalBytes = 150
-        config.tailBytes = Bool.random(using: &generator) ? 0 : 2_000
+        config.tailCacheBytes = Bool.random(using: &generator) ? 0 : 2_000
         config.zeroFillThreshold = seed.isMultiple(of: 2) ? 100 : nil
         directory = try LogDirectory.open("/data", fileSystem: disk)
         log = try directory.openLog("t-0", config: config).0
@@ -142,16 +142,18 @@ struct LogRun {
             retentionBytes: Bool.random(using: &generator)
                 ? Int64.random(in: 0...2_000, using: &generator) : nil)
         guard let start = try snapshot.logStartOffset(by: policy, now: Int64(model.counter)),
-            let start = try log.confirm(start, by: snapshot), start <= log.durableOffset
+            let start = try log.revalidateLogStart(start, by: snapshot), start <= log.durableOffset
         else { return }
         #expect(start <= Offset(limit), "seed \(seed)")
         try intervene()
-        guard start <= log.durableOffset, let ticket = try log.prepareStart(start) else { return }
+        guard start <= log.durableOffset, let ticket = try log.prepareLogStartAdvance(start) else {
+            return
+        }
         model.latestStart = max(model.latestStart, start)
         try intervene()
         try ticket.perform()
         try intervene()
-        let retired = log.completeStart(ticket)
+        let retired = log.completeLogStartAdvance(ticket)
         if log.logStartOffset == start { model.start = start }
         try intervene()
         try retired?.rename()

@@ -8,7 +8,7 @@ import Testing
         _ cause: RecoveredEnd.Cause, at end: Offset, wasFoundCorrupt: Bool = false
     ) -> RecoveredEnd.Decision {
         RecoveredEnd(offset: end, cause: cause)
-            .decision(floor: 10, wasFoundCorrupt: wasFoundCorrupt)
+            .decision(minLogEndOffset: 10, wasFoundCorrupt: wasFoundCorrupt)
     }
 
     @Test("Only data above the durable and committed offsets is truncated")
@@ -55,7 +55,7 @@ import Testing
     private let topic = TopicID.random()
 
     private func copy(
-        epoch: Int64, moves: Int64 = 0, isFromFile: Bool = true, isWanted: Bool = true,
+        epoch: Int64, moves: Int64 = 0, isFromFile: Bool = true, isAssigned: Bool = true,
         isTopicDeleted: Bool = false, isLedElsewhere: Bool = false, hasRecords: Bool = true,
         hadRecords: Bool = false
     ) -> LogCopyDecision.Found {
@@ -65,7 +65,8 @@ import Testing
                     topicID: topic,
                     order: LogCopyOrder(brokerEpoch: BrokerEpoch(epoch), moves: moves),
                     isFromFile: isFromFile),
-                isWanted: isWanted, isTopicDeleted: isTopicDeleted, isLedElsewhere: isLedElsewhere,
+                isAssigned: isAssigned, isTopicDeleted: isTopicDeleted,
+                isLedElsewhere: isLedElsewhere,
                 hasRecords: hasRecords, hadRecords: hadRecords))
     }
 
@@ -106,7 +107,7 @@ import Testing
     func deletedTopic() {
         #expect(
             LogCopyDecision.decisions(for: [
-                copy(epoch: 9, isWanted: false, isTopicDeleted: true), copy(epoch: 3),
+                copy(epoch: 9, isAssigned: false, isTopicDeleted: true), copy(epoch: 3),
             ]) == [.delete, .use])
     }
 }

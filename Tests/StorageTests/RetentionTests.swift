@@ -11,11 +11,11 @@ private func retain(
 ) throws -> Int {
     var snapshot = log.retentionSnapshot(below: limit ?? log.durableOffset)
     guard let start = try snapshot.logStartOffset(by: policy, now: now),
-        let start = try log.confirm(start, by: snapshot),
-        let ticket = try log.prepareStart(start)
+        let start = try log.revalidateLogStart(start, by: snapshot),
+        let ticket = try log.prepareLogStartAdvance(start)
     else { return 0 }
     try ticket.perform()
-    let retired = log.completeStart(ticket)
+    let retired = log.completeLogStartAdvance(ticket)
     try retired?.rename()
     try retired?.remove()
     return retired?.count ?? 0
@@ -140,16 +140,16 @@ struct RetentionTests {
         let start = try #require(try snapshot.logStartOffset(by: byAge(1), now: 1_000_000))
         #expect(start == 10)
         try log.append(size: 5, timestamp: 1_000_000)
-        #expect(try log.confirm(start, by: snapshot) == 10)
+        #expect(try log.revalidateLogStart(start, by: snapshot) == 10)
         try log.append(size: 5, timestamp: 1_000_000)
-        #expect(try log.confirm(start, by: snapshot) == 10)
+        #expect(try log.revalidateLogStart(start, by: snapshot) == 10)
         let wide = try directory.openLog("u-0", config: smallSegments(1_000)).0
         try wide.append(timestamp: 1)
         try wide.flush()
         snapshot = wide.retentionSnapshot(below: 1)
         let end = try #require(try snapshot.logStartOffset(by: byAge(1), now: 1_000_000))
         try wide.append(timestamp: 1_000_000)
-        #expect(try wide.confirm(end, by: snapshot) == 0)
+        #expect(try wide.revalidateLogStart(end, by: snapshot) == 0)
     }
 
     @Test("At least retention.bytes are kept")
@@ -175,7 +175,7 @@ struct RetentionTests {
     func limit() throws {
         #expect(try retain(log, byAge(1), now: 1_000_000, below: 3) == 3)
         #expect(log.logStartOffset == 3)
-        #expect(throws: LogError.self) { try log.prepareStart(11) }
+        #expect(throws: LogError.self) { try log.prepareLogStartAdvance(11) }
     }
 
     @Test("After a restart times are read from indexes, and from the log where those are missing")
@@ -192,10 +192,10 @@ struct RetentionTests {
 
     @Test("Files are renamed first, and the next start removes what a crash leaves")
     func leftovers() throws {
-        let ticket = try #require(try log.prepareStart(4))
+        let ticket = try #require(try log.prepareLogStartAdvance(4))
         try ticket.perform()
         #expect(log.logStartOffset == 0)
-        let retired = try #require(log.completeStart(ticket))
+        let retired = try #require(log.completeLogStartAdvance(ticket))
         #expect(retired.count == 4 && retired.byteCount > 0)
         #expect(try segments(temporary) == Array(0..<10))
         try retired.rename()
@@ -211,11 +211,11 @@ struct RetentionTests {
 
     @Test("A truncation wins over a new start that was decided before it")
     func truncated() throws {
-        let ticket = try #require(try log.prepareStart(8))
+        let ticket = try #require(try log.prepareLogStartAdvance(8))
         try ticket.perform()
         try log.truncate(to: 5)
         for _ in 0..<10 { try log.append(size: 50, epoch: 1) }
-        #expect(log.completeStart(ticket) == nil)
+        #expect(log.completeLogStartAdvance(ticket) == nil)
         #expect(log.logStartOffset == 0)
         try ticket.perform()
         try log.flush()
@@ -226,9 +226,9 @@ struct RetentionTests {
 
     @Test("Pending renames do not affect a fully truncated log")
     func fullyTruncated() throws {
-        let ticket = try #require(try log.prepareStart(4))
+        let ticket = try #require(try log.prepareLogStartAdvance(4))
         try ticket.perform()
-        let retired = try #require(log.completeStart(ticket))
+        let retired = try #require(log.completeLogStartAdvance(ticket))
         try log.truncateFully(andStartAt: 2)
         for _ in 0..<3 { try log.append(size: 50) }
         try retired.rename()

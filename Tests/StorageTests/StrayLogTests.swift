@@ -47,7 +47,7 @@ import Testing
         #expect(try first.close(clean: true))
 
         let second = try LogDirectory.open(directory.path)
-        try second.forgetDeleted()
+        try second.reconcileCheckpoints()
         #expect(try second.strays() == strays)
         let stray = try #require(strays.first)
         #expect(stray.folder == folder && stray.topicID == id)
@@ -79,7 +79,7 @@ import Testing
             }
             disk.restart()
             let second = try LogDirectory.open("/data", fileSystem: disk)
-            try second.forgetDeleted()
+            try second.reconcileCheckpoints()
             for stray in try second.strays() { try second.restore(stray, as: folder) }
             #expect(try second.partitionFolders() == [folder], "step \(step)")
             try expectLog(folder, in: second)

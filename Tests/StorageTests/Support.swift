@@ -120,6 +120,6 @@ func smallSegments(_ bytes: Int = 1_000) -> LogConfig {
     var config = LogConfig()
     config.segmentBytes = bytes
     config.indexIntervalBytes = 200
-    config.tailBytes = 0
+    config.tailCacheBytes = 0
     return config
 }

@@ -108,7 +108,7 @@ import Testing
     @Test(arguments: [false, true])
     func preallocatedZerosAreNoCorruptionAfterTheMarker(isEmptyMarker: Bool) throws {
         let (_, log) = try fill(segmentBytes: 10_000)
-        try #require(log.active.hasReserve)
+        try #require(log.active.hasPreallocatedSpace)
         try log.markCorrupt(at: 0)
         if isEmptyMarker { try disk.open(marker, .create).sync() }
         let (again, report) = try restart().openLog("t-0")

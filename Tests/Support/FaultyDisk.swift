@@ -343,9 +343,9 @@ private final class FaultyFile: File {
     /// Allocates nothing, so that tests do not fill the real disk.
     func allocate(_ size: Int) throws(FileError) { try disk.check("allocate", path) }
 
-    func writeOut(_ range: Range<Int>, waits: Bool) throws(FileError) {
+    func writeBack(_ range: Range<Int>, waits: Bool) throws(FileError) {
         try disk.check("write out", path)
-        try file.writeOut(range, waits: waits)
+        try file.writeBack(range, waits: waits)
     }
 
     func syncData() throws(FileError) {

@@ -334,7 +334,7 @@ final class SimulatedTransactions {
         switch (producer.step, producer.identity) {
         case (.initialize, let identity):
             call(
-                .initialize(timeout: .milliseconds(1_500), resuming: identity, spareID: 1),
+                .initialize(timeout: .milliseconds(1_500), resuming: identity, spareProducerID: 1),
                 then: begin)
         case (.add, let identity?):
             call(.add(partitions.map(\.participant), by: identity)) { _ in go(to: .write(0)) }
@@ -356,7 +356,7 @@ final class SimulatedTransactions {
             call(
                 keepsEpoch
                     ? .endInSameEpoch(commits: commits, by: identity)
-                    : .end(commits: commits, by: identity, spareID: nil)
+                    : .end(commits: commits, by: identity, spareProducerID: nil)
             ) {
                 [self] next in
                 if commits { acknowledged.insert(serial) }

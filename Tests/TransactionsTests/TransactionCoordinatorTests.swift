@@ -12,7 +12,7 @@ private struct Fixture {
     var markers: [Markers] = []
     var responses: [UInt64: Result<TransactionResponse, Failure>] = [:]
     var calls: UInt64 = 0
-    var spareID: Int64 = 100
+    var spareProducerID: Int64 = 100
 
     mutating func take(_ output: TransactionOutput) {
         log += output.records
@@ -40,8 +40,9 @@ private struct Fixture {
     }
 
     mutating func initialization(resuming producer: ProducerEpoch? = nil) -> TransactionRequest {
-        spareID += 1
-        return .initialize(timeout: .seconds(60), resuming: producer, spareID: spareID)
+        spareProducerID += 1
+        return .initialize(
+            timeout: .seconds(60), resuming: producer, spareProducerID: spareProducerID)
     }
 
     /// A new producer with an open transaction.
@@ -75,7 +76,7 @@ private let first = Participant.partition(
     TopicPartition(topic: TopicID(high: 0, low: 1), partition: 0))
 
 private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
-    .end(commits: true, by: producer, spareID: nil)
+    .end(commits: true, by: producer, spareProducerID: nil)
 }
 
 @Suite struct TransactionCoordinatorTests {
@@ -157,7 +158,7 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
         ]
         try bench.takeOver()
         try bench.perform(.add([first], by: producer))
-        try bench.perform(.end(commits: true, by: producer, spareID: 8))
+        try bench.perform(.end(commits: true, by: producer, spareProducerID: 8))
         #expect(bench.coordinator.transactionalID(ofProducer: 7) == "t")
         bench.writeMarkers()
         #expect(bench.coordinator.transactionalID(ofProducer: 7) == nil)
@@ -172,7 +173,7 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
         try bench.perform(.add([first], by: next))
         let again = try bench.perform(commit(producer))
         let rejections = [
-            bench.rejection(.end(commits: false, by: producer, spareID: nil)),
+            bench.rejection(.end(commits: false, by: producer, spareProducerID: nil)),
             bench.rejection(.add([first], by: producer)),
             bench.rejection(bench.initialization(resuming: producer)),
         ]
@@ -221,7 +222,7 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
         bench.writeMarkers()
         let rejection = bench.rejection(commit(producer))
         #expect(bench.state == "CompleteAbort" && rejection == .invalidProducerEpoch)
-        let next = try bench.perform(.end(commits: false, by: producer, spareID: nil))
+        let next = try bench.perform(.end(commits: false, by: producer, spareProducerID: nil))
         #expect(next.epoch == producer.epoch + 1)
         // It may reinitialize, and a retry gets the same response.
         let renewed = try bench.perform(bench.initialization(resuming: producer))
@@ -266,8 +267,8 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
         bench.time.wallClock = 0
         try bench.takeOver()
         try bench.perform(.add([first], by: old))
-        let new = try bench.perform(.end(commits: true, by: old, spareID: 8))
-        let again = try bench.perform(.end(commits: true, by: old, spareID: 9))
+        let new = try bench.perform(.end(commits: true, by: old, spareProducerID: 8))
+        let again = try bench.perform(.end(commits: true, by: old, spareProducerID: 9))
         #expect(new == ProducerEpoch(id: 8, epoch: 0) && again == new)
         #expect(bench.markers.map(\.decision.producer) == [ProducerEpoch(id: 7, epoch: .max)])
     }
@@ -276,7 +277,7 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
         var bench = Fixture()
         var rejections = [
             bench.rejection(commit(ProducerEpoch(id: 1, epoch: 0))), bench.rejection(.abort),
-            bench.rejection(.initialize(timeout: .seconds(901), resuming: nil, spareID: 1)),
+            bench.rejection(.initialize(timeout: .seconds(901), resuming: nil, spareProducerID: 1)),
         ]
         #expect(bench.log.isEmpty)
         let producer = try bench.perform(bench.initialization())

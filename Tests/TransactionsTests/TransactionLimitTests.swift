@@ -45,7 +45,7 @@ struct TransactionLimitTests {
     @discardableResult
     private mutating func initialize(_ id: String, by caller: Principal) throws -> ProducerEpoch {
         let request = TransactionRequest.initialize(
-            timeout: .seconds(60), resuming: nil, spareID: Int64(log.count))
+            timeout: .seconds(60), resuming: nil, spareProducerID: Int64(log.count))
         return try perform(request, for: id, by: caller).producer
     }
 

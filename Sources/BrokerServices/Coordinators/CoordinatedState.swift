@@ -21,7 +21,7 @@ package protocol CoordinatedState: AnyObject, SendableMetatype {
     func tick()
 
     /// Whether clients have open streams, which must end promptly if this broker may have been replaced.
-    var hasListeners: Bool { get }
+    var hasOpenStreams: Bool { get }
     /// Called with the topics that were created, resized or deleted.
     func topicsChanged(_ changed: Set<TopicID>)
     func settingsChanged()
@@ -31,7 +31,7 @@ package protocol CoordinatedState: AnyObject, SendableMetatype {
 }
 
 extension CoordinatedState {
-    package var hasListeners: Bool { false }
+    package var hasOpenStreams: Bool { false }
     package func topicsChanged(_ changed: Set<TopicID>) {}
     package func settingsChanged() {}
 }

@@ -13,7 +13,7 @@ enum CoordinatorBatch {
     /// The key of a no-op record, of a type that coordinators skip.
     private static let barrierKey: [UInt8] = [0, 102]
 
-    /// A batch of this size takes no more decisions.
+    /// No more decisions are added to a batch that has reached this size.
     private static let maxBytes = 1 << 20
 
     /// The records that were skipped because they are unreadable.

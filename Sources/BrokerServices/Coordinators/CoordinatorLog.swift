@@ -29,19 +29,19 @@ package final class CoordinatorLog: @unchecked Sendable {
     let replica: Replica
     let epoch: LeaderEpoch
     /// Returns the decisions whose records are generated only when a batch is written.
-    var collect: (() -> [[StoredRecord]])?
+    var collectRecords: (() -> [[StoredRecord]])?
     /// Called after a step that the coordinator's own call or timer triggered.
     var afterStep: (() -> Void)?
 
     /// The records of each decision that is not in the log yet.
-    private var unwritten: [[StoredRecord]] = []
+    private var unwrittenDecisions: [[StoredRecord]] = []
     /// Whether a batch must be written, even if only to confirm the leadership.
     private var needsWrite = false
     private var isWriteScheduled = false
-    private var writtenEnd: Offset = 0
-    private var committedEnd: Offset = 0
-    private var deferred = Deque<DeferredEvent>()
-    private var isRunningCommitted = false
+    private var logEndOffset: Offset = 0
+    private var highWatermark: Offset = 0
+    private var deferredEvents = Deque<DeferredEvent>()
+    private var isRunningCommittedEvents = false
     private(set) var hasEnded = false
 
     /// The limit on pending calls.
@@ -72,13 +72,13 @@ package final class CoordinatorLog: @unchecked Sendable {
     /// Queues the records of one decision, which are written in the same batch.
     func add(_ records: [StoredRecord]) {
         guard !records.isEmpty else { return }
-        unwritten.append(records)
-        writeSoon()
+        unwrittenDecisions.append(records)
+        scheduleWrite()
     }
 
     /// Responds with the result of `body` once all decisions so far are committed.
     func respond<Response>(_ call: ServiceCall<Response>, _ body: () throws(Failure) -> Response) {
-        guard deferred.count < Self.maxCalls else {
+        guard deferredEvents.count < Self.maxCalls else {
             return call.fail(
                 Failure(
                     .coordinatorNotAvailable,
@@ -91,18 +91,20 @@ package final class CoordinatorLog: @unchecked Sendable {
 
     // MARK: Outgoing calls and timers
 
-    /// Returns a call in this broker's name; `completion` is not called after the epoch has ended.
-    func call<Response>(_ completion: @escaping (Result<Response, Failure>) -> Void) -> ServiceCall<
-        Response
-    > {
+    /// Returns a call with this broker as the caller; `completion` is not called after the epoch has ended.
+    func makeCall<Response>(_ completion: @escaping (Result<Response, Failure>) -> Void)
+        -> ServiceCall<
+            Response
+        >
+    {
         ServiceCall(node: self, on: replica.eventLoop) { [self] result in
             resume { completion(result) }
         }
     }
 
     /// Calls `body` after a delay, unless the epoch has ended by then.
-    func after(_ pause: Duration, _ body: @escaping () -> Void) {
-        replica.eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(pause)) { [self] in
+    func schedule(after delay: Duration, _ body: @escaping () -> Void) {
+        replica.eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(delay)) { [self] in
             resume(body)
         }
     }
@@ -116,7 +118,7 @@ package final class CoordinatorLog: @unchecked Sendable {
     // MARK: The log
 
     /// Writes at the end of this event loop iteration, so that all its decisions share a batch.
-    func writeSoon() {
+    func scheduleWrite() {
         needsWrite = true
         guard !isWriteScheduled else { return }
         isWriteScheduled = true
@@ -128,27 +130,27 @@ package final class CoordinatorLog: @unchecked Sendable {
 
     private func write() {
         guard needsWrite, !hasEnded else { return }
-        unwritten += collect?() ?? []
+        unwrittenDecisions += collectRecords?() ?? []
         if !limits.storesOwners.load(ordering: .relaxed) {
-            unwritten = unwritten.map { $0.map { $0.owned(by: .anonymous) } }
+            unwrittenDecisions = unwrittenDecisions.map { $0.map { $0.owned(by: .anonymous) } }
         }
         repeat {
-            var rest = unwritten
+            var rest = unwrittenDecisions
             do throws(Failure) {
                 try replica.checkWritable()
-                writtenEnd = try replica.append(
+                logEndOffset = try replica.append(
                     own: CoordinatorBatch.encode(first: &rest, timestamp: wallClock))
             } catch {
                 // Nothing of this batch was appended, and `poll` retries.
                 return
             }
-            unwritten = rest
-        } while !unwritten.isEmpty
+            unwrittenDecisions = rest
+        } while !unwrittenDecisions.isEmpty
         needsWrite = false
-        var index = deferred.count
-        while index > 0, deferred[index - 1].end == nil {
+        var index = deferredEvents.count
+        while index > 0, deferredEvents[index - 1].end == nil {
             index -= 1
-            deferred[index].end = writtenEnd
+            deferredEvents[index].end = logEndOffset
         }
     }
 
@@ -156,16 +158,16 @@ package final class CoordinatorLog: @unchecked Sendable {
     ///
     /// A commit needs all in-sync replicas, and any new leader would be one of them.
     func confirmLeadership() {
-        writeSoon()
+        scheduleWrite()
         afterCommit({}, onFailure: { _ in })
     }
 
     /// How long the oldest deferred event has waited for a commit.
-    var oldestWait: Duration { deferred.first.map { now - $0.since } ?? .zero }
+    var oldestWait: Duration { deferredEvents.first.map { now - $0.since } ?? .zero }
 
     func committed(to end: Offset) {
-        committedEnd = max(committedEnd, end)
-        runCommitted()
+        highWatermark = max(highWatermark, end)
+        runCommittedEvents()
     }
 
     /// Calls `onCommit` once all decisions so far are committed.
@@ -173,40 +175,40 @@ package final class CoordinatorLog: @unchecked Sendable {
         _ onCommit: @escaping () -> Void, onFailure: @escaping (Failure) -> Void,
         isRead: Bool = false
     ) {
-        deferred.append(
+        deferredEvents.append(
             DeferredEvent(
-                end: needsWrite ? nil : writtenEnd, since: now, onCommit: onCommit,
+                end: needsWrite ? nil : logEndOffset, since: now, onCommit: onCommit,
                 onFailure: onFailure,
                 isRead: isRead))
-        runCommitted()
+        runCommittedEvents()
     }
 
-    private func runCommitted() {
+    private func runCommittedEvents() {
         // A callback may trigger the next step, whose events must run after this one.
-        guard !isRunningCommitted else { return }
-        isRunningCommitted = true
-        defer { isRunningCommitted = false }
+        guard !isRunningCommittedEvents else { return }
+        isRunningCommittedEvents = true
+        defer { isRunningCommittedEvents = false }
         // G5: an acknowledged commit outlives the coordinator, as no response leaves before its records commit.
-        while let first = deferred.first,
-            first.end.map({ $0 <= committedEnd }) ?? false || BrokenRule.tellUncommitted.isBroken
+        while let first = deferredEvents.first,
+            first.end.map({ $0 <= highWatermark }) ?? false || BrokenRule.tellUncommitted.isBroken
         {
-            deferred.removeFirst().onCommit?()
+            deferredEvents.removeFirst().onCommit?()
         }
     }
 
     // MARK: Time
 
-    var needsPoll: Bool { !deferred.isEmpty || needsWrite }
+    var needsPoll: Bool { !deferredEvents.isEmpty || needsWrite }
 
     /// Retries failed writes, and times out requests that have waited too long.
     func poll() {
         write()
         let start = now - Self.commitTimeout
         var index = 0
-        while index < deferred.count, deferred[index].since <= start {
-            let onFailure = deferred[index].onFailure
-            deferred[index].onFailure = nil
-            if deferred[index].isRead { deferred[index].onCommit = nil }
+        while index < deferredEvents.count, deferredEvents[index].since <= start {
+            let onFailure = deferredEvents[index].onFailure
+            deferredEvents[index].onFailure = nil
+            if deferredEvents[index].isRead { deferredEvents[index].onCommit = nil }
             index += 1
             onFailure?(
                 Failure(
@@ -224,11 +226,11 @@ package final class CoordinatorLog: @unchecked Sendable {
     /// Fails all pending requests because this broker is no longer the coordinator.
     func end(_ error: Failure) {
         hasEnded = true
-        let deferred = deferred
-        self.deferred = []
-        unwritten = []
-        (collect, afterStep) = (nil, nil)
-        for waiting in deferred { waiting.onFailure?(error) }
+        let deferredEvents = deferredEvents
+        self.deferredEvents = []
+        unwrittenDecisions = []
+        (collectRecords, afterStep) = (nil, nil)
+        for waiting in deferredEvents { waiting.onFailure?(error) }
     }
 }
 

@@ -14,9 +14,9 @@ package struct CoordinatorMethod<
     package let coordinators: Coordinators<State>
     package let peers: BrokerPeers
     /// Authorizes the request, and returns the name that selects the coordinator.
-    package var admit: @Sendable (Request, Caller) throws(Failure) -> String
+    package var authorize: @Sendable (Request, Caller) throws(Failure) -> String
     /// Serves the request if this broker is the coordinator; on the caller's event loop.
-    package let here:
+    package let ifLocal:
         @Sendable (Request, CoordinatorPartition<State>, ServiceCall<Response>) throws(Failure) ->
             Void
     /// The long-poll time that a request asks for, which does not count as latency.
@@ -29,8 +29,8 @@ package struct CoordinatorMethod<
 
     package init(
         path: String, coordinators: Coordinators<State>, peers: BrokerPeers,
-        admit: @escaping @Sendable (Request, Caller) throws(Failure) -> String,
-        here:
+        authorize: @escaping @Sendable (Request, Caller) throws(Failure) -> String,
+        ifLocal:
             @escaping @Sendable (Request, CoordinatorPartition<State>, ServiceCall<Response>)
             throws(Failure) -> Void,
         maxWait: @escaping @Sendable (Request) -> Duration = { _ in .zero },
@@ -40,8 +40,8 @@ package struct CoordinatorMethod<
         self.path = path
         self.coordinators = coordinators
         self.peers = peers
-        self.admit = admit
-        self.here = here
+        self.authorize = authorize
+        self.ifLocal = ifLocal
         self.maxWait = maxWait
         self.filter = filter
         self.maxRequestBytes = maxRequestBytes
@@ -64,9 +64,10 @@ package struct CoordinatorMethod<
             return response
         }
         do throws(Failure) {
-            coordinators.route(try admit(request, call.caller), call) { partition throws(Failure) in
-                try here(request, partition, call)
-            } elsewhere: { broker, call in
+            coordinators.route(try authorize(request, call.caller), call) {
+                partition throws(Failure) in
+                try ifLocal(request, partition, call)
+            } ifRemote: { broker, call in
                 peers.send(
                     request, to: broker, path, timeout: Self.forwardingTimeout, over: .fetches,
                     for: call
@@ -81,15 +82,16 @@ package struct CoordinatorMethod<
 extension Coordinators {
     /// Responds with the items of all coordinators, or only the local ones if the call may not be forwarded.
     ///
-    /// `here` returns the items of a local coordinator; `items` extracts those of another broker's response.
+    /// `ifLocal` returns the items of a local coordinator; `items` extracts those of another broker's response.
     package func collect<Response: Message, Item: Sendable>(
         _ path: String, _ request: some Message, by peers: BrokerPeers, _ call: ServiceCall<[Item]>,
-        here: @escaping @Sendable (State) -> [Item], items: @escaping @Sendable (Response) -> [Item]
+        ifLocal: @escaping @Sendable (State) -> [Item],
+        items: @escaping @Sendable (Response) -> [Item]
     ) {
-        guard call.mayBeForwarded else { return readLocal(call, here) }
+        guard call.mayBeForwarded else { return readLocal(call, ifLocal) }
         let image = metadata.current
         call.gather(Set(leaders).sorted { $0 ?? local < $1 ?? local }) { [self] leader, part in
-            if leader == local { return readLocal(part, here) }
+            if leader == local { return readLocal(part, ifLocal) }
             guard let leader, let broker = image.brokers[leader] else {
                 return part.fail(
                     Failure(

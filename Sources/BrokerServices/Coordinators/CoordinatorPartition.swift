@@ -39,12 +39,12 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
     private let make: @Sendable (CoordinatorLog) -> State
     private var phase = Phase.inactive
     private var unreadableCount = 0
-    private var waiting: [PendingRequest] = []
+    private var pendingRequests: [PendingRequest] = []
     /// The timer of the next `tick`.
     private var timer: (deadline: MonotonicTime, task: Scheduled<Void>)?
     private var isPollScheduled = false
 
-    private static var maxWaiting: Int { 10_000 }
+    private static var maxPendingRequests: Int { 10_000 }
     private static var loadTimeout: Duration { .seconds(5) }
     private static var pollInterval: TimeAmount { .milliseconds(500) }
 
@@ -74,7 +74,7 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
         ticket: UInt64?, _ begin: @escaping @Sendable (State) throws(Failure) -> Void,
         fail: @escaping @Sendable (Failure) -> Void
     ) {
-        eventLoop.runNow { [self] in
+        eventLoop.executeInlineOrEnqueue { [self] in
             whenServing(
                 for: ticket,
                 { state in
@@ -89,8 +89,8 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
 
     /// Withdraws the waiting request with this ticket, and calls `body` if the coordinator is serving.
     func withdraw(_ ticket: UInt64, _ body: @escaping @Sendable (State) -> Void) {
-        eventLoop.runNow { [self] in
-            waiting.removeAll { $0.ticket == ticket }
+        eventLoop.executeInlineOrEnqueue { [self] in
+            pendingRequests.removeAll { $0.ticket == ticket }
             guard case .serving(let state) = phase else { return }
             body(state)
             scheduleTimers()
@@ -98,7 +98,7 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
     }
 
     func topicsChanged(_ changed: Set<TopicID>) {
-        eventLoop.runNow { [self] in
+        eventLoop.executeInlineOrEnqueue { [self] in
             switch phase {
             case .inactive, .suspended: break
             case .loading(let state, let earlier):
@@ -111,7 +111,7 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
     }
 
     func settingsChanged() {
-        eventLoop.runNow { [self] in
+        eventLoop.executeInlineOrEnqueue { [self] in
             guard case .serving(let state) = phase else { return }
             state.settingsChanged()
             scheduleTimers()
@@ -129,9 +129,11 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
         if case .suspended(let replica) = phase, !environment.isLeadershipUncertain {
             replica.restartFeed(self)
         }
-        if case .suspended = phase { return fail(unconfirmed) }
-        guard waiting.count < Self.maxWaiting else { return fail(stillLoading) }
-        waiting.append(
+        if case .suspended = phase { return fail(unconfirmedLeadershipError) }
+        guard pendingRequests.count < Self.maxPendingRequests else {
+            return fail(loadInProgressError)
+        }
+        pendingRequests.append(
             PendingRequest(until: now + Self.loadTimeout, ticket: ticket, begin: begin, fail: fail))
         schedulePoll()
     }
@@ -180,17 +182,19 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
         phase = .serving(state)
         state.finishLoading()
         if !changed.isEmpty { state.topicsChanged(changed) }
-        let due = waiting
-        waiting = []
+        let due = pendingRequests
+        pendingRequests = []
         for work in due { whenServing(for: work.ticket, work.begin, fail: work.fail) }
         scheduleTimers()
     }
 
-    func stoppedLeading(epoch: LeaderEpoch) { leave(for: .inactive, because: Self.notCoordinator) }
+    func stoppedLeading(epoch: LeaderEpoch) {
+        transition(to: .inactive, because: Self.notCoordinator)
+    }
 
     func removed() { onRemoved(self) }
 
-    private func leave(for next: Phase, because error: Failure) {
+    private func transition(to next: Phase, because error: Failure) {
         let last = phase
         phase = next
         timer?.task.cancel()
@@ -201,9 +205,9 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
             state.log.end(error)
             state.end(error)
         }
-        let waiting = waiting
-        self.waiting = []
-        for work in waiting { work.fail(error) }
+        let pendingRequests = pendingRequests
+        self.pendingRequests = []
+        for work in pendingRequests { work.fail(error) }
     }
 
     /// Returns the state if the coordinator is serving.
@@ -214,7 +218,7 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
         guard case .serving(let state) = phase else { return nil }
         guard environment.isLeadershipUncertain else { return state }
         if state.log.oldestWait >= environment.confirmationTimeout {
-            leave(for: .suspended(state.log.replica), because: unconfirmed)
+            transition(to: .suspended(state.log.replica), because: unconfirmedLeadershipError)
             schedulePoll()
             return nil
         }
@@ -231,7 +235,7 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
     /// Schedules the next poll and tick; called after each step.
     private func scheduleTimers() {
         guard case .serving(let state) = phase else { return }
-        if state.log.needsPoll || state.hasListeners { schedulePoll() }
+        if state.log.needsPoll || state.hasOpenStreams { schedulePoll() }
         // A timer that fires early is harmless.
         guard let next = state.nextDeadline, timer.map({ next < $0.deadline }) ?? true else {
             return
@@ -261,10 +265,10 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
     /// Times out waiting requests and rechecks the leadership; scheduled only while something waits.
     private func poll() {
         let now = now
-        let overdue = waiting.filter { $0.until <= now }
-        waiting.removeAll { $0.until <= now }
-        for work in overdue { work.fail(stillLoading) }
-        if !waiting.isEmpty { schedulePoll() }
+        let overdue = pendingRequests.filter { $0.until <= now }
+        pendingRequests.removeAll { $0.until <= now }
+        for work in overdue { work.fail(loadInProgressError) }
+        if !pendingRequests.isEmpty { schedulePoll() }
         switch phase {
         case .inactive, .loading: break
         case .suspended(let replica):
@@ -286,14 +290,14 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
         )
     }
 
-    private var unconfirmed: Failure {
+    private var unconfirmedLeadershipError: Failure {
         Failure(
             .notCoordinator,
             "neither a controller nor the other replicas confirm that this broker coordinates \(State.subject); "
                 + "find the coordinator through another broker, or retry shortly")
     }
 
-    private var stillLoading: Failure {
+    private var loadInProgressError: Failure {
         Failure(
             .coordinatorLoadInProgress,
             "the coordinator of \(State.subject) is still loading its state; retry shortly")

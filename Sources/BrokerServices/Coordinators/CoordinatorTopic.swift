@@ -69,13 +69,13 @@ extension NewTopic {
     package static func coordinators(
         _ name: String, _ configuration: NodeConfiguration, _ image: MetadataImage
     ) -> NewTopic {
-        let wanted = configuration.internalReplicationFactor(in: image) ?? 0
+        let replicationFactor = configuration.internalReplicationFactor(in: image) ?? 0
         var configs = [
             Settings.all.segmentBytes.name: String(configuration.offsetsTopicSegmentBytes)
         ]
         configs[Settings.all.cleanupPolicy.name] = Settings.all.cleanupPolicy.write([.compact])
         return NewTopic(
             name: name, partitions: configuration.offsetsTopicPartitions,
-            replicationFactor: wanted, configs: configs)
+            replicationFactor: replicationFactor, configs: configs)
     }
 }

@@ -16,10 +16,10 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
         case remote(BrokerRegistration)
     }
 
-    private enum Search {
+    private enum LookupResult {
         case found(Location)
         /// A coordinator is expected soon.
-        case notYet(Failure)
+        case unavailable(Failure)
     }
 
     let environment: CoordinatorEnvironment
@@ -55,14 +55,14 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
             let number = replica.id.partition
             let partition = CoordinatorPartition(on: replica.eventLoop, in: environment, make: make)
             {
-                [weak self] removed in self?.forget(removed, number)
+                [weak self] removed in self?.unregister(removed, number)
             }
             partitions.withLock { $0[number] = partition }
             return partition
         }
     }
 
-    private func forget(_ partition: CoordinatorPartition<State>, _ number: Int32) {
+    private func unregister(_ partition: CoordinatorPartition<State>, _ number: Int32) {
         partitions.withLock { partitions in
             // A new replica of the partition may have replaced this one.
             if partitions[number] === partition { partitions[number] = nil }
@@ -100,55 +100,55 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
     package var hasTopic: Bool { metadata.current.topic(named: State.topic) != nil }
 
     /// - Throws: `NOT_COORDINATOR` if another broker is known to be the coordinator.
-    package func checkNotElsewhere(_ name: String) throws(Failure) {
-        if hasTopic { _ = try search(for: name, mayBeElsewhere: false) }
+    package func checkNoRemoteCoordinator(_ name: String) throws(Failure) {
+        if hasTopic { _ = try search(for: name, allowsRemote: false) }
     }
 
-    /// Calls `here` on the coordinator's event loop if this broker is the coordinator.
+    /// Calls `ifLocal` on the coordinator's event loop if this broker is the coordinator.
     ///
-    /// Otherwise it calls `elsewhere` as `route` does or, without that, fails the call with `NOT_COORDINATOR`.
+    /// Otherwise it calls `ifRemote` as `route` does or, without that, fails the call with `NOT_COORDINATOR`.
     package func serve<Response>(
         _ name: String, _ call: ServiceCall<Response>,
-        here: @escaping @Sendable (State) throws(Failure) -> Void,
-        elsewhere: (@Sendable (BrokerRegistration, ServiceCall<Response>) -> Void)? = nil
+        ifLocal: @escaping @Sendable (State) throws(Failure) -> Void,
+        ifRemote: (@Sendable (BrokerRegistration, ServiceCall<Response>) -> Void)? = nil
     ) {
         route(name, call) { partition in
-            partition.serve(call, here)
-        } elsewhere: { broker, part in
-            if let elsewhere {
-                elsewhere(broker, part)
+            partition.serve(call, ifLocal)
+        } ifRemote: { broker, part in
+            if let ifRemote {
+                ifRemote(broker, part)
             } else {
                 call.fail(Self.coordinated(by: broker))
             }
         }
     }
 
-    /// Finds the coordinator, and calls `here` or `elsewhere` on the caller's event loop.
+    /// Finds the coordinator, and calls `ifLocal` or `ifRemote` on the caller's event loop.
     ///
-    /// `elsewhere` forwards the call. It is retried until the timeout if that broker is unreachable or is not the
+    /// `ifRemote` forwards the call. It is retried until the timeout if that broker is unreachable or is not the
     /// coordinator, since either broker's metadata may be stale.
     func route<Response>(
         _ name: String, _ call: ServiceCall<Response>, until end: NIODeadline? = nil,
-        here: @escaping @Sendable (CoordinatorPartition<State>) throws(Failure) -> Void,
-        elsewhere: @escaping @Sendable (BrokerRegistration, ServiceCall<Response>) -> Void
+        ifLocal: @escaping @Sendable (CoordinatorPartition<State>) throws(Failure) -> Void,
+        ifRemote: @escaping @Sendable (BrokerRegistration, ServiceCall<Response>) -> Void
     ) {
         guard !call.isFinished else { return }
         let end = end ?? call.eventLoop.now + Self.lookupTimeout
-        let found: ServiceCall<Location> = call.step { location throws(Failure) in
+        let found: ServiceCall<Location> = call.chainedCall { location throws(Failure) in
             switch location {
             case .local(let partition):
-                try here(partition)
+                try ifLocal(partition)
             case .remote(let broker):
-                let part: ServiceCall<Response> = call.part { result in
+                let part: ServiceCall<Response> = call.childCall { result in
                     guard case .failure(let error) = result,
                         error.code == .notCoordinator || error.isUnprocessed,
                         call.eventLoop.now < end
                     else { return call.complete(result) }
                     call.eventLoop.scheduleTask(in: Self.retryBackoff) {
-                        self.route(name, call, until: end, here: here, elsewhere: elsewhere)
+                        self.route(name, call, until: end, ifLocal: ifLocal, ifRemote: ifRemote)
                     }
                 }
-                elsewhere(broker, part)
+                ifRemote(broker, part)
             }
         }
         search(for: name, until: end, found)
@@ -179,10 +179,10 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
     private func search(for name: String, until end: NIODeadline, _ call: ServiceCall<Location>) {
         guard !call.isFinished else { return }
         do throws(Failure) {
-            switch try search(for: name, mayBeElsewhere: call.mayBeForwarded) {
+            switch try search(for: name, allowsRemote: call.mayBeForwarded) {
             case .found(let location):
                 call.succeed(location)
-            case .notYet(let reason):
+            case .unavailable(let reason):
                 guard call.eventLoop.now < end else { throw reason }
                 call.eventLoop.assumeIsolated().scheduleTask(in: Self.retryBackoff) {
                     self.search(for: name, until: end, call)
@@ -193,32 +193,32 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
         }
     }
 
-    private func search(for name: String, mayBeElsewhere: Bool) throws(Failure) -> Search {
+    private func search(for name: String, allowsRemote: Bool) throws(Failure) -> LookupResult {
         let image = metadata.current
         guard let partitions = image.topic(named: State.topic)?.partitions, !partitions.isEmpty
         else {
             let reason = topic.startCreating().map { ": \($0.message)" } ?? "; retry shortly"
-            return .notYet(
+            return .unavailable(
                 Failure(
                     .coordinatorNotAvailable,
                     "the internal topic \(State.topic) has not been created yet" + reason))
         }
         let number = coordinatingPartition(of: name, count: partitions.count)
         guard let state = partitions[checked: number], let leader = state.leader else {
-            return .notYet(
+            return .unavailable(
                 Failure(
                     .coordinatorNotAvailable,
                     "no replica of \(State.topic)-\(number) can coordinate \(State.subject); "
                         + "retry when one of its replicas is online"))
         }
         if leader == local {
-            return self[number].map { .found(.local($0)) } ?? .notYet(loadInProgress)
+            return self[number].map { .found(.local($0)) } ?? .unavailable(loadInProgress)
         }
         guard let broker = image.brokers[leader] else {
-            return .notYet(
+            return .unavailable(
                 Failure(.coordinatorNotAvailable, "broker \(leader) is no longer registered"))
         }
-        guard mayBeElsewhere else { throw Self.coordinated(by: broker) }
+        guard allowsRemote else { throw Self.coordinated(by: broker) }
         return .found(.remote(broker))
     }
 

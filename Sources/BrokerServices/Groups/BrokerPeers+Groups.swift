@@ -28,7 +28,7 @@ extension BrokerPeers {
             call.path, [call.request], encoding: call.encoding, headers: Self.headers(of: call),
             timeout: timeout ?? Self.forwardTimeout
         ) { result in
-            loop.runNow {
+            loop.executeInlineOrEnqueue {
                 switch result {
                 case .success(let bytes): call.respond([bytes])
                 case .failure(let error): failed(error)

@@ -43,7 +43,7 @@ package final class CoordinatedGroups: CoordinatedState {
     // MARK: Steps
 
     package var nextDeadline: MonotonicTime? { coordinator.nextDeadline }
-    package var hasListeners: Bool { !streams.isEmpty }
+    package var hasOpenStreams: Bool { !streams.isEmpty }
 
     package func tick() { step(.tick) }
     package func topicsChanged(_ changed: Set<TopicID>) {

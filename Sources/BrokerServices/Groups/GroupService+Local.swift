@@ -63,7 +63,7 @@ extension GroupService {
             call.abort(
                 Failure(.rebalanceInProgress, "the group is still rebalancing; join again"))
         }
-        let part: ServiceCall<GroupResponse> = call.part { result in
+        let part: ServiceCall<GroupResponse> = call.childCall { result in
             timer.cancel()
             call.complete(result)
         }

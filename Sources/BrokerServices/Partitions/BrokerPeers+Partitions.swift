@@ -59,13 +59,13 @@ extension BrokerPeers: LeaderPeers {
 
     package func send<Response: Message, Output>(
         _ request: some Message, to leader: BrokerRegistration, _ path: String, timeout: Duration,
-        over use: Use = .calls, for call: ServiceCall<Output>,
+        over purpose: Purpose = .calls, for call: ServiceCall<Output>,
         _ read: @escaping @Sendable (Response) throws(Failure) -> Output
     ) {
         do throws(Failure) {
             forward(
                 leader, path, [try PayloadEncoding.protobuf.encode(request)], timeout: timeout,
-                over: use, for: call, read)
+                over: purpose, for: call, read)
         } catch {
             call.fail(error)
         }

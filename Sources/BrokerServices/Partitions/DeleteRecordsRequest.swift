@@ -25,7 +25,7 @@ package struct DeleteRecordsRequest: PartitionRequest {
     package func serve(
         on replica: Replica, in service: PartitionService, _ call: ServiceCall<Offset>
     ) {
-        replica.eventLoop.runNow {
+        replica.eventLoop.executeInlineOrEnqueue {
             replica.retention.deleteRecords(before: before, timeout: min(timeout, .maxRequestWait))
             {
                 call.complete($0)

@@ -29,7 +29,7 @@ package struct EpochEndRequest: PartitionRequest {
     package func serve(
         on replica: Replica, in service: PartitionService, _ call: ServiceCall<LogEnd>
     ) {
-        replica.eventLoop.runNow {
+        replica.eventLoop.executeInlineOrEnqueue {
             call.complete(
                 Result { () throws(Failure) in
                     guard let log = replica.log, let leaderEpoch = replica.leader?.leaderEpoch

@@ -57,14 +57,14 @@ package struct FetchRecordsRequest: PartitionRequest {
         on replica: Replica, in service: PartitionService, _ call: ServiceCall<FetchOutcome>
     ) {
         let fetch = PendingFetch(
-            self, from: replica, maxBytes: service.fetchBytes(wanted: maxBytes),
+            self, from: replica, maxBytes: service.maxResponseBytes(requested: maxBytes),
             owner: call.caller.connection, brokerStatus: service.brokerStatus
         ) { result in
             call.complete(result)
         }
-        call.whenCancelled { replica.eventLoop.runNow { fetch.cancel() } }
+        call.whenCancelled { replica.eventLoop.executeInlineOrEnqueue { fetch.cancel() } }
         let connection = call.caller.connection
-        replica.eventLoop.runNow {
+        replica.eventLoop.executeInlineOrEnqueue {
             if let redirection = service.redirection(of: self, from: replica, for: connection) {
                 return call.succeed(redirection)
             }

@@ -38,8 +38,8 @@ package struct OffsetRequest: PartitionRequest {
                     return outcome
                 })
         }
-        call.whenCancelled { replica.eventLoop.runNow { offsets.cancel() } }
-        replica.eventLoop.runNow { offsets.start() }
+        call.whenCancelled { replica.eventLoop.executeInlineOrEnqueue { offsets.cancel() } }
+        replica.eventLoop.executeInlineOrEnqueue { offsets.start() }
     }
 
     package func forward(

@@ -12,7 +12,7 @@ extension PartitionService {
     package var rack: String { metadata.current.brokers[local]?.rack ?? "" }
 
     /// The replica to fetch from on a client's behalf: the local one if it is in sync, else the one the leader named.
-    package func nearest(of partition: PartitionName, named replica: NodeID) -> NodeID {
+    package func readReplica(of partition: PartitionName, preferred replica: NodeID) -> NodeID {
         let known = metadata.current.topic(named: partition.topic)?
             .partitions[checked: partition.partition]
         return known?.isr.contains(local) == true ? local : replica
@@ -51,7 +51,7 @@ extension PartitionService {
         var hasher = Hasher()
         hasher.combine(connection)
         hasher.combine(replica.id)
-        let choice = selection.choice(
+        let choice = selection.selectReplica(
             for: request.rack, reader: UInt64(bitPattern: Int64(hasher.finalize())))
         guard choice != local else { return nil }
         var outcome = FetchOutcome(

@@ -53,12 +53,13 @@ package final class PartitionService: Sendable {
         do throws(Failure) {
             try authorize(request, of: call.caller)
             if Request.changesRecords {
-                try InternalTopics.protect(request.partition.topic, from: "be written to")
+                try InternalTopics.rejectIfInternal(
+                    request.partition.topic, action: "be written to")
             }
             switch try route(request, in: image) {
-            case .here(let replica):
+            case .local(let replica):
                 request.serve(on: replica, in: self, call)
-            case .elsewhere(let leader):
+            case .remote(let leader):
                 guard call.mayBeForwarded, let registration = image.brokers[leader] else {
                     throw Self.notLeader(request.partition, leader: leader, image: image)
                 }
@@ -107,8 +108,8 @@ package final class PartitionService: Sendable {
         try authorize(request, of: caller)
         let image = metadata.current
         switch try route(request, in: image) {
-        case .here(let replica): return replica
-        case .elsewhere(let leader):
+        case .local(let replica): return replica
+        case .remote(let leader):
             throw Self.notLeader(request.partition, leader: leader, image: image)
         }
     }
@@ -130,10 +131,10 @@ package final class PartitionService: Sendable {
         }
     }
 
-    /// The size limit of a fetch response; `wanted` is the consumer's limit, if it has one.
-    package func fetchBytes(wanted: Int?) -> Int {
+    /// The size limit of a fetch response; `requested` is the consumer's limit, if it has one.
+    package func maxResponseBytes(requested: Int?) -> Int {
         min(
-            wanted ?? Self.defaultFetchBytes,
+            requested ?? Self.defaultFetchBytes,
             metadata.current.value(of: Settings.all.fetchMaxBytes, for: .broker(local))
                 ?? maxFetchBytes)
     }
@@ -141,8 +142,8 @@ package final class PartitionService: Sendable {
     // MARK: Routing
 
     private enum Route {
-        case here(Replica)
-        case elsewhere(NodeID)
+        case local(Replica)
+        case remote(NodeID)
     }
 
     /// Routes a request by this broker's metadata; throws if the partition is unknown or has no leader.
@@ -166,7 +167,7 @@ package final class PartitionService: Sendable {
                     + "\(state.isr) are down; retry when one is online")
         }
         if leader != local, !request.allowsFollower || !state.replicas.contains(local) {
-            return .elsewhere(leader)
+            return .remote(leader)
         }
         guard let replica = replicas.replica(topic: name.topic, partition: name.partition) else {
             throw Failure(
@@ -180,7 +181,7 @@ package final class PartitionService: Sendable {
                 "broker \(local) is fenced and no longer serves \(name); refresh the metadata"
                     + " and retry at the leader")
         }
-        return .here(replica)
+        return .local(replica)
     }
 
     package static func unknownTopic(_ name: String) -> Failure {

@@ -26,7 +26,7 @@ package final class PartitionWatch: @unchecked Sendable {
         self.body = body
         let end = max(offset, outcome.highWatermark)
         let epoch = outcome.leaderEpoch
-        replica.eventLoop.runNow { self.start(beyond: end, in: epoch) }
+        replica.eventLoop.executeInlineOrEnqueue { self.start(beyond: end, in: epoch) }
     }
 
     private func start(beyond end: Offset, in epoch: LeaderEpoch) {
@@ -52,7 +52,7 @@ package final class PartitionWatch: @unchecked Sendable {
         for group in Dictionary(
             grouping: watches, by: { ObjectIdentifier($0.replica.eventLoop) }
         ).values {
-            group.first?.replica.eventLoop.runNow {
+            group.first?.replica.eventLoop.executeInlineOrEnqueue {
                 for watch in group {
                     watch.token?.cancel()
                     watch.token = nil

@@ -72,7 +72,7 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
         isExpired = maxWait == .zero
         if let maxWait { end = replica.shard.now + maxWait }
         deadline = end
-        attempt()
+        tryComplete()
     }
 
     package func shouldExpire(now: MonotonicTime) -> Bool {
@@ -86,7 +86,7 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
 
     package func expire() {
         isExpired = true
-        attempt()
+        tryComplete()
     }
 
     package func cancel() {
@@ -103,7 +103,7 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
         replica.shard.waitingFetches.remove(self)
     }
 
-    private func attempt() {
+    private func tryComplete() {
         switch phase {
         // A running read completes the fetch, even past the deadline.
         case .reading, .done: return
@@ -135,15 +135,15 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
     private func unmetCondition() throws(Failure) -> (WaitReason, Offset)? {
         let committedEnd = try replica.committedEnd(
             byFollower: request.fromReplica, currentLeaderEpoch: request.currentLeaderEpoch)
-        if let wanted = request.minHighWatermark, committedEnd < wanted {
+        if let minimum = request.minHighWatermark, committedEnd < minimum {
             guard !isExpired else {
                 throw Failure(
                     .requestTimedOut,
                     "the high watermark of \(replica.name) on broker \(replica.environment.nodeID)"
-                        + " is \(committedEnd), and did not reach \(wanted) in time;"
+                        + " is \(committedEnd), and did not reach \(minimum) in time;"
                         + " wait longer, or fetch from another replica")
             }
-            return (.highWatermark, wanted)
+            return (.highWatermark, minimum)
         }
         if replica.leader == nil, committedEnd < request.offset {
             guard !isExpired else { throw replica.laggingError(request.offset) }
@@ -160,7 +160,7 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
         }
         idleSince = replica.shard.now
         replica.shard.waitingFetches.add(self)
-        phase = .waiting(replica.whenReadable(beyond: offset) { self.attempt() }, for: reason)
+        phase = .waiting(replica.whenReadable(beyond: offset) { self.tryComplete() }, for: reason)
     }
 
     private func handleRead(_ result: Result<FetchOutcome, Failure>) {

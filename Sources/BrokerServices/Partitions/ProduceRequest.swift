@@ -38,7 +38,7 @@ package struct ProduceRequest: PartitionRequest {
         on replica: Replica, in service: PartitionService, _ call: ServiceCall<ProduceOutcome>
     ) {
         guard let id = options.transactionalID else {
-            return replica.eventLoop.runNow { append(to: replica, call) }
+            return replica.eventLoop.executeInlineOrEnqueue { append(to: replica, call) }
         }
         do throws(Failure) {
             guard acks == .all else {
@@ -51,7 +51,7 @@ package struct ProduceRequest: PartitionRequest {
                     "records of a transaction need `producer_id` and `producer_epoch`, or batches that have"
                         + " both and are marked as transactional")
             }
-            replica.eventLoop.runNow {
+            replica.eventLoop.executeInlineOrEnqueue {
                 // T9: append only once the coordinator confirms that the partition is in the open transaction.
                 replica.verifyTransaction(producer, of: id) { entry, confirmation in
                     transactions.addOrVerifyParticipant(

@@ -33,7 +33,7 @@ package struct RelayedRoute {
     }
 
     /// Records the leader's preferred read replica; `nil` if the leader serves the fetches itself.
-    package mutating func suggested(_ replica: NodeID?, now: NIODeadline) {
+    package mutating func recordPreferredReplica(_ replica: NodeID?, now: NIODeadline) {
         if replica != self.replica { servingSince = now }
         self.replica = replica
         nextSelection = now + Self.selectionInterval

@@ -17,7 +17,7 @@ final class ReplicaSearch: LogReader, @unchecked Sendable {
     let replica: Replica
     private let owner: ObjectIdentifier
     private var completion: ((Result<SearchOutcome, Failure>) -> Void)?
-    private var found: RecordSearch
+    private var recordSearch: RecordSearch
     /// The offsets to scan, limited to what the log held at the start.
     private var offsets = Offset(0)..<Offset(0)
     /// The next offset to scan.
@@ -46,12 +46,12 @@ final class ReplicaSearch: LogReader, @unchecked Sendable {
         self.replica = replica
         self.owner = owner
         self.completion = completion
-        found = RecordSearch(
+        recordSearch = RecordSearch(
             request.filter, maxHits: request.maxHits, maxHitBytes: request.maxHitBytes)
     }
 
     func start() {
-        attempt { log throws(Failure) in
+        withLeaderLog { log throws(Failure) in
             _ = try replica.latestOffset()
             let end = max(0, min(request.toOffset, replica.readableEnd(request.isolation)))
             position = min(max(request.fromOffset, log.logStartOffset), end)
@@ -62,8 +62,8 @@ final class ReplicaSearch: LogReader, @unchecked Sendable {
                 self.replica.eventLoop.execute { self.begin(with: reservation) }
             }
             switch taken {
-            case .share(let reservation): begin(with: reservation)
-            case .waits(let waiter): cancelWait = { waiter.cancel() }
+            case .granted(let reservation): begin(with: reservation)
+            case .queued(let waiter): cancelWait = { waiter.cancel() }
             }
         }
     }
@@ -77,7 +77,7 @@ final class ReplicaSearch: LogReader, @unchecked Sendable {
     }
 
     private func begin(with reservation: MemoryBudget.Reservation) {
-        attempt { log throws(Failure) in
+        withLeaderLog { log throws(Failure) in
             self.reservation = reservation
             deadline = replica.eventLoop.now + Self.maxTime
             try step(in: log)
@@ -96,38 +96,39 @@ final class ReplicaSearch: LogReader, @unchecked Sendable {
     }
 
     func restartRead() {
-        attempt { log throws(Failure) in try step(in: log) }
+        withLeaderLog { log throws(Failure) in try step(in: log) }
     }
 
     func readFailed(_ failure: Failure) { complete(.failure(failure)) }
 
     func readCompleted(_ filtered: FilteredRead?, in log: Log) {
-        attempt { log throws(Failure) in
-            try examine(filtered ?? FilteredRead(end: offsets.upperBound), of: log)
+        withLeaderLog { log throws(Failure) in
+            try scanBatches(filtered ?? FilteredRead(end: offsets.upperBound), of: log)
         }
     }
 
-    private func examine(_ filtered: FilteredRead, of log: Log) throws(Failure) {
+    private func scanBatches(_ filtered: FilteredRead, of log: Log) throws(Failure) {
         let rest = position..<offsets.upperBound
         let aborted = try abortedRecords(among: filtered, of: log)
         guard filtered.batches.readableBytes > 0 else {
-            // In a later turn, since any number of segments may be skipped at once.
+            // Yield to the event loop, since any number of segments may be skipped at once.
             return replica.eventLoop.executeYielding {
                 self.advance(past: filtered, stoppedAt: nil)
             }
         }
         let ticket = replica.environment.workers.perform(
             for: owner, maxBytes: Compression.maxDecompressedBytes, on: replica.eventLoop
-        ) { [found] in
+        ) { [recordSearch] in
             Result { () throws(RecordError) -> (RecordSearch, Offset?) in
-                var found = found
-                let stop = try found.scan(through: filtered.batches, at: rest, leavingOut: aborted)
-                return (found, stop)
+                var recordSearch = recordSearch
+                let stop = try recordSearch.scan(
+                    through: filtered.batches, at: rest, leavingOut: aborted)
+                return (recordSearch, stop)
             }
         } then: { result in
             switch result {
-            case .success((let found, let stop))?:
-                self.found = found
+            case .success((let recordSearch, let stop))?:
+                self.recordSearch = recordSearch
                 self.advance(past: filtered, stoppedAt: stop)
             case .failure(let error)?:
                 self.complete(
@@ -155,10 +156,11 @@ final class ReplicaSearch: LogReader, @unchecked Sendable {
 
     /// - Parameter stop: the first offset of the kept batches that has not been scanned.
     private func advance(past filtered: FilteredRead, stoppedAt stop: Offset?) {
-        attempt { log throws(Failure) in
+        withLeaderLog { log throws(Failure) in
             position = min(stop ?? filtered.end, offsets.upperBound)
             readBytes += filtered.readBytes
-            guard position < offsets.upperBound, !found.isFull, readBytes < request.maxScanBytes,
+            guard position < offsets.upperBound, !recordSearch.isFull,
+                readBytes < request.maxScanBytes,
                 replica.eventLoop.now < deadline
             else { return finish(in: log) }
             try step(in: log)
@@ -166,7 +168,7 @@ final class ReplicaSearch: LogReader, @unchecked Sendable {
     }
 
     /// Runs `body` if the search is not cancelled and this replica still leads.
-    private func attempt(_ body: (Log) throws(Failure) -> Void) {
+    private func withLeaderLog(_ body: (Log) throws(Failure) -> Void) {
         guard completion != nil else { return }
         do throws(Failure) {
             guard let log = replica.log, replica.leader != nil else { throw replica.unavailable() }
@@ -178,11 +180,12 @@ final class ReplicaSearch: LogReader, @unchecked Sendable {
 
     private func finish(in log: Log) {
         let end = offsets.upperBound
-        reservation?.resize(to: found.bytesOfHits)
+        reservation?.resize(to: recordSearch.bytesOfHits)
         complete(
             .success(
                 SearchOutcome(
-                    hits: found.hits, nextOffset: position < end ? position : nil, endOffset: end,
+                    hits: recordSearch.hits, nextOffset: position < end ? position : nil,
+                    endOffset: end,
                     scannedBytes: log.approximateBytes(from: offsets.lowerBound, below: position),
                     remainingBytes: log.approximateBytes(from: position, below: end),
                     reservation: reservation)))

@@ -20,46 +20,46 @@ struct ReplicaSelection {
     var followers: [Candidate]
 
     /// Below this many bytes per second, differences in load do not matter.
-    private static let idleBytes = 16e6
+    private static let negligibleLoad = 16e6
     /// A leader that serves this many more bytes per second than a follower may redirect consumers to other racks.
-    private static let overload: Int64 = 64_000_000
+    private static let overloadThreshold: Int64 = 64_000_000
 
     /// Returns the replica for a consumer in `rack`; `reader` is a hash that identifies the consumer.
-    func choice(for rack: String, reader: UInt64) -> NodeID {
+    func selectReplica(for rack: String, reader: UInt64) -> NodeID {
         switch policy {
         case .leader:
             return leader.id
         case .rackAware:
             guard leader.rack != rack else { return leader.id }
-            return draw(from: followers.filter { $0.rack == rack }, reader) { _ in 1 }
+            return weightedChoice(from: followers.filter { $0.rack == rack }, reader) { _ in 1 }
         case .adaptive:
             let all = [leader] + followers
             let sameRack = all.filter { $0.rack == rack }
-            return draw(from: sameRack.isEmpty && isOverloaded ? all : sameRack, reader) {
+            return weightedChoice(from: sameRack.isEmpty && isOverloaded ? all : sameRack, reader) {
                 candidate in
-                1 / (Double(max(0, candidate.servedBytes)) + Self.idleBytes)
+                1 / (Double(max(0, candidate.servedBytes)) + Self.negligibleLoad)
             }
         }
     }
 
     private var isOverloaded: Bool {
         guard let least = followers.map(\.servedBytes).min() else { return false }
-        return leader.servedBytes / 2 > least && leader.servedBytes - Self.overload > least
+        return leader.servedBytes / 2 > least && leader.servedBytes - Self.overloadThreshold > least
     }
 
     /// Returns the leader if there are no candidates.
-    private func draw(
+    private func weightedChoice(
         from candidates: [Candidate], _ reader: UInt64, weight: (Candidate) -> Double
     ) -> NodeID {
         let drawn = candidates.min { one, other in
-            Self.number(reader, one.id) / weight(one)
-                < Self.number(reader, other.id) / weight(other)
+            Self.score(reader, one.id) / weight(one)
+                < Self.score(reader, other.id) / weight(other)
         }
         return drawn?.id ?? leader.id
     }
 
     /// Exponentially distributed, so that each candidate wins in proportion to its weight.
-    private static func number(_ reader: UInt64, _ candidate: NodeID) -> Double {
+    private static func score(_ reader: UInt64, _ candidate: NodeID) -> Double {
         // SplitMix64.
         let id = UInt64(bitPattern: Int64(candidate.rawValue))
         var mixed = reader ^ (id &* 0x9E37_79B9_7F4A_7C15)

@@ -44,8 +44,8 @@ package struct SearchRequest: PartitionRequest {
         let search = ReplicaSearch(self, in: replica, owner: call.caller.connection) {
             call.complete($0)
         }
-        call.whenCancelled { replica.eventLoop.runNow { search.cancel() } }
-        replica.eventLoop.runNow { search.start() }
+        call.whenCancelled { replica.eventLoop.executeInlineOrEnqueue { search.cancel() } }
+        replica.eventLoop.executeInlineOrEnqueue { search.start() }
     }
 
     package func forward(

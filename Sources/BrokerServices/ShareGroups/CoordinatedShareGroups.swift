@@ -24,7 +24,7 @@ package final class CoordinatedShareGroups: CoordinatedState {
     private var isFlushScheduled = false
     private var isPublishScheduled = false
     /// The last seen metadata, used to detect added partitions.
-    private var known: MetadataImage
+    private var lastImage: MetadataImage
 
     private static let retryBackoff = Duration.milliseconds(100)
     private static let publishInterval = Duration.seconds(2)
@@ -34,8 +34,8 @@ package final class CoordinatedShareGroups: CoordinatedState {
         self.log = log
         self.partitions = partitions
         coordinator = ShareGroupCoordinator(quota: log.limits.shareGroups)
-        known = partitions.metadata.current
-        log.collect = { [self] in coordinator.takeRecords() }
+        lastImage = partitions.metadata.current
+        log.collectRecords = { [self] in coordinator.takeRecords() }
     }
 
     private var image: MetadataImage { partitions.metadata.current }
@@ -58,11 +58,11 @@ package final class CoordinatedShareGroups: CoordinatedState {
     }
 
     package func topicsChanged(_ changed: Set<TopicID>) {
-        let (old, deleted) = (known, image.deletedTopics)
-        for id in changed { known.topics[id] = image.topics[id] }
+        let (old, deleted) = (lastImage, image.deletedTopics)
+        for id in changed { lastImage.topics[id] = image.topics[id] }
         for id in changed.sorted() {
             guard let before = old.topics[id]?.partitions.count,
-                let count = known.topics[id]?.partitions.count,
+                let count = lastImage.topics[id]?.partitions.count,
                 before < count
             else { continue }
             step {
@@ -87,7 +87,7 @@ package final class CoordinatedShareGroups: CoordinatedState {
             log.replica.eventLoop, NIOLoopBound(self, eventLoop: log.replica.eventLoop)
         )
         call.whenCancelled {
-            loop.runNow {
+            loop.executeInlineOrEnqueue {
                 guard !shareGroups.value.log.hasEnded else { return }
                 shareGroups.value.step { $0.cancel(number, in: group) }
             }
@@ -95,7 +95,7 @@ package final class CoordinatedShareGroups: CoordinatedState {
     }
 
     /// Applies `body`, and responds with its result once that is committed; throws if the log is not writable.
-    func change<Response>(
+    func applyChange<Response>(
         _ call: ServiceCall<Response>,
         _ body: (inout ShareGroupCoordinator, CoordinatorTime) throws(Failure) -> Response
     ) throws(Failure) {
@@ -110,18 +110,18 @@ package final class CoordinatedShareGroups: CoordinatedState {
         body(&coordinator)
         if !isFlushScheduled {
             isFlushScheduled = true
-            log.after(.zero) { [self] in flush() }
+            log.schedule(after: .zero) { [self] in flush() }
         }
-        if coordinator.hasChanged { log.writeSoon() }
+        if coordinator.hasChanged { log.scheduleWrite() }
     }
 
     /// Runs once for all steps of an event loop iteration.
     private func flush() {
         isFlushScheduled = false
         updateLimits()
-        publishSoon()
+        schedulePublish()
         let output = coordinator.finishStep(at: log.time)
-        if coordinator.hasChanged { log.writeSoon() }
+        if coordinator.hasChanged { log.scheduleWrite() }
         calls.respond(output.responses, after: log)
         if !output.deadLetters.isEmpty {
             log.afterCommit { [self] in
@@ -139,17 +139,18 @@ package final class CoordinatedShareGroups: CoordinatedState {
         let level = image.features[MetadataFeatures.metadataVersion] ?? 0
         let hasCapacity = registry.recordUnfinished(
             coordinator.unfinishedCount, of: ObjectIdentifier(self), image: image)
-        coordinator.allow(pages: level >= MetadataFeatures.shareGroupPages, growth: hasCapacity)
+        coordinator.setLimits(
+            usesPages: level >= MetadataFeatures.shareGroupPages, hasCapacity: hasCapacity)
     }
 
     func status(of group: String) -> ShareGroupStatus {
         ShareGroupStatus(of: group, in: coordinator, image: image, at: log.time)
     }
 
-    private func publishSoon() {
+    private func schedulePublish() {
         guard !isPublishScheduled else { return }
         isPublishScheduled = true
-        log.after(Self.publishInterval) { [self] in
+        log.schedule(after: Self.publishInterval) { [self] in
             isPublishScheduled = false
             updateLimits()
             let statuses = coordinator.groups.keys.map(status(of:))
@@ -157,7 +158,7 @@ package final class CoordinatedShareGroups: CoordinatedState {
             // These statuses change with time and with the limits, also without a step.
             if coordinator.unfinishedCount > 0 || statuses.contains(where: { !$0.blocked.isEmpty })
             {
-                publishSoon()
+                schedulePublish()
             }
         }
     }
@@ -176,9 +177,9 @@ package final class CoordinatedShareGroups: CoordinatedState {
             maxWait: .seconds(read.kind == .ahead ? 10 : 1), isolation: .committed)
         partitions.perform(
             request,
-            log.call { [self] result in
+            log.makeCall { [self] result in
                 switch result {
-                case .success(let outcome): unpack(outcome, for: read)
+                case .success(let outcome): decodeRecords(outcome, for: read)
                 case .failure(let error) where error.code == .offsetOutOfRange:
                     findBounds(of: name, for: read)
                 case .failure(let error): retry(read, after: .failed(reason: error.message))
@@ -191,7 +192,7 @@ package final class CoordinatedShareGroups: CoordinatedState {
             [OffsetQuery.earliest, .latest].map {
                 OffsetRequest(partition: name, query: $0, isolation: .committed)
             },
-            log.call { [self] result in
+            log.makeCall { [self] result in
                 // A leader that no controller confirms may have been replaced, and lack the newest records.
                 let offsets = ((try? result.get()) ?? []).compactMap { try? $0.get() }
                     .filter { $0.stalenessMilliseconds == 0 }.compactMap(\.offset)
@@ -203,13 +204,13 @@ package final class CoordinatedShareGroups: CoordinatedState {
             })
     }
 
-    private func unpack(_ fetched: FetchOutcome, for read: ShareGroupRead) {
+    private func decodeRecords(_ fetched: FetchOutcome, for read: ShareGroupRead) {
         guard fetched.batches.readableBytes > 0 else {
             let empty = ShareGroupRead.Outcome.failed(
                 reason: "its leader has no record at offset \(read.offset)")
             return retry(read, after: read.kind == .ahead ? .timedOut : empty)
         }
-        let unpacked: ServiceCall<ShareGroupRead.Outcome> = log.call { [self] result in
+        let decoded: ServiceCall<ShareGroupRead.Outcome> = log.makeCall { [self] result in
             switch result {
             case .success(let outcome):
                 complete(outcome, of: read)
@@ -217,7 +218,7 @@ package final class CoordinatedShareGroups: CoordinatedState {
                 log.replica.environment.logger.error(
                     "failed to decode records for a share group; retrying",
                     metadata: ["group": "\(read.group)", "error": "\(error)"])
-                log.after(.seconds(10)) { [self] in
+                log.schedule(after: .seconds(10)) { [self] in
                     complete(.failed(reason: error.message), of: read)
                 }
             }
@@ -228,12 +229,12 @@ package final class CoordinatedShareGroups: CoordinatedState {
         ) {
             Result { () throws(Failure) in try ShareGroupRead.Outcome(fetched, for: read) }
         } then: { result in
-            unpacked.complete(result ?? .success(.timedOut))
+            decoded.complete(result ?? .success(.timedOut))
         }
     }
 
     private func retry(_ read: ShareGroupRead, after outcome: ShareGroupRead.Outcome) {
-        log.after(Self.retryBackoff) { [self] in complete(outcome, of: read) }
+        log.schedule(after: Self.retryBackoff) { [self] in complete(outcome, of: read) }
     }
 
     private func complete(_ outcome: ShareGroupRead.Outcome, of read: ShareGroupRead) {
@@ -244,22 +245,22 @@ package final class CoordinatedShareGroups: CoordinatedState {
 
     // MARK: Dead letters
 
-    /// Writes a dead letter; unless `isWhole`, it carries only the original record's location.
-    private func writeDeadLetter(_ letter: DeadLetter, isWhole: Bool = true) {
-        let written: ServiceCall<ProduceOutcome> = log.call { [self] result in
+    /// Writes a dead letter; unless `includesRecord`, it carries only the original record's location.
+    private func writeDeadLetter(_ letter: DeadLetter, includesRecord: Bool = true) {
+        let written: ServiceCall<ProduceOutcome> = log.makeCall { [self] result in
             guard case .failure(let error) = result else {
                 return step { $0.completeDeadLetter(letter, isWritten: true) }
             }
-            if isWhole, error.code == .messageTooLarge || error.code == .recordListTooLarge {
-                return writeDeadLetter(letter, isWhole: false)
+            if includesRecord, error.code == .messageTooLarge || error.code == .recordListTooLarge {
+                return writeDeadLetter(letter, includesRecord: false)
             }
             log.replica.environment.logger.warning(
                 "failed to write a dead letter; retrying",
                 metadata: [
                     "group": "\(letter.group)", "topic": "\(letter.topic)", "error": "\(error)",
                 ])
-            step { $0.failedToWrite(letter, reason: error.message, at: log.time) }
-            log.after(.seconds(error.isRetriable ? 2 : 30)) { [self] in
+            step { $0.recordDeadLetterFailure(letter, reason: error.message, at: log.time) }
+            log.schedule(after: .seconds(error.isRetriable ? 2 : 30)) { [self] in
                 step { $0.completeDeadLetter(letter, isWritten: false) }
             }
         }
@@ -270,12 +271,13 @@ package final class CoordinatedShareGroups: CoordinatedState {
                 ("partition", "\(letter.partition.partition)"),
                 ("offset", "\(letter.record.offset)"),
                 ("deliveries", "\(letter.deliveries)"), ("reason", letter.reason),
-            ] + (isWhole ? [] : [("left-out", "the record is too large for this topic")])
+            ] + (includesRecord ? [] : [("left-out", "the record is too large for this topic")])
         let record = letter.record
         var batch = RecordBatchBuilder()
         batch.append(
-            key: isWhole ? record.key : nil, value: isWhole ? record.value : ByteBuffer(),
-            headers: (isWhole ? record.headers : [])
+            key: includesRecord ? record.key : nil,
+            value: includesRecord ? record.value : ByteBuffer(),
+            headers: (includesRecord ? record.headers : [])
                 + details.map {
                     RecordHeader(name: "dead-letter-\($0)", value: ByteBuffer(string: $1))
                 },

@@ -56,11 +56,13 @@ package struct ShareGroupService: Sendable {
         Visibility(authorizer, for: caller)
     }
 
-    /// Returns a method that authorizes a request for what `needs` returns, and serves it at the group's coordinator.
+    /// Returns a method that authorizes a request for what `requiredAccess` returns, and serves it at the group's coordinator.
     private func method<Request, Response>(
         _ name: String,
-        needs: @escaping @Sendable (Request) -> (group: String, GroupOperation, topics: [String]),
-        also check: @escaping @Sendable (Request, Caller) throws(Failure) -> Void = { _, _ in },
+        requiredAccess:
+            @escaping @Sendable (Request) -> (group: String, GroupOperation, topics: [String]),
+        extraCheck check: @escaping @Sendable (Request, Caller) throws(Failure) -> Void = { _, _ in
+        },
         _ serve:
             @escaping @Sendable (Request, CoordinatedShareGroups, ServiceCall<Response>)
             throws(Failure)
@@ -68,12 +70,12 @@ package struct ShareGroupService: Sendable {
     ) -> Method<Request, Response> {
         Method(path: MethodPath.queues + name, coordinators: coordinators, peers: peers) {
             request, caller throws(Failure) in
-            let (group, operation, topics) = needs(request)
+            let (group, operation, topics) = requiredAccess(request)
             try Self.check(count: topics.count)
             try authorize(GroupAccess(operation, group, topics: topics), of: caller)
             try check(request, caller)
             return group
-        } here: { request, partition, call in
+        } ifLocal: { request, partition, call in
             partition.serve(call) { shareGroups throws(Failure) in
                 try serve(request, shareGroups, call)
             }
@@ -107,7 +109,10 @@ package struct ShareGroupService: Sendable {
     }
 
     package var acquire: Method<WireAcquireRequest, WireAcquireResponse> {
-        method("Acquire", needs: { ($0.group, .consume, $0.topics + $0.partitions.map(\.topic)) }) {
+        method(
+            "Acquire",
+            requiredAccess: { ($0.group, .consume, $0.topics + $0.partitions.map(\.topic)) }
+        ) {
             request, shareGroups, call throws(Failure) in
             let image = image
             var wanted = Set(
@@ -136,7 +141,10 @@ package struct ShareGroupService: Sendable {
     }
 
     package var acknowledge: Method<WireAcknowledgeRequest, WireAcknowledgeResponse> {
-        method("Acknowledge", needs: { ($0.group, .consume, $0.acknowledgements.map(\.topic)) }) {
+        method(
+            "Acknowledge",
+            requiredAccess: { ($0.group, .consume, $0.acknowledgements.map(\.topic)) }
+        ) {
             request, shareGroups, call throws(Failure) in
             let image = image
             try Self.check(
@@ -147,7 +155,7 @@ package struct ShareGroupService: Sendable {
                 request.releasePartitions.compactMap {
                     try? partition($0.partition, of: $0.topic, in: image)
                 })
-            let leaves = { (id: TopicPartition) in request.releaseAll || left.contains(id) }
+            let isLeaving = { (id: TopicPartition) in request.releaseAll || left.contains(id) }
             let acknowledgements = try request.acknowledgements.map { wire throws(Failure) in
                 guard (0..<Int64.max / 2).contains(wire.offset), wire.count >= 0 else {
                     throw Failure(.invalidRequest, "offsets and counts must not be negative")
@@ -160,10 +168,11 @@ package struct ShareGroupService: Sendable {
                     type: try AcknowledgeType(wire)
                 )
             }
-            try shareGroups.change(call) { coordinator, time throws(Failure) in
+            try shareGroups.applyChange(call) { coordinator, time throws(Failure) in
                 let errors = try coordinator.acknowledge(
                     acknowledgements, by: request.worker,
-                    leaves: request.releaseAll || !left.isEmpty ? leaves : nil, in: request.group,
+                    isLeaving: request.releaseAll || !left.isEmpty ? isLeaving : nil,
+                    in: request.group,
                     at: time)
                 var response = WireAcknowledgeResponse()
                 for case (let index, let failure?) in errors.enumerated() {
@@ -184,17 +193,17 @@ package struct ShareGroupService: Sendable {
     /// Changes a group's settings, which needs the same permission as deleting the group.
     package var configure: Method<WireConfigureQueueRequest, WireQueueSettings> {
         method(
-            "Configure", needs: { ($0.group, .administer, []) },
-            also: { request, caller throws(Failure) in
+            "Configure", requiredAccess: { ($0.group, .administer, []) },
+            extraCheck: { request, caller throws(Failure) in
                 let topic = request.settings.deadLetterTopic
                 guard !topic.isEmpty else { return }
                 // Brokers copy the group's records to this topic, which the caller may not be allowed to read or write.
                 try authorizer.require(.alterCluster, of: caller)
-                try InternalTopics.protect(topic, from: "take dead letters")
+                try InternalTopics.rejectIfInternal(topic, action: "take dead letters")
                 _ = try partition(0, of: topic, in: image)
             }
         ) { request, shareGroups, call throws(Failure) in
-            try shareGroups.change(call) { coordinator, _ throws(Failure) in
+            try shareGroups.applyChange(call) { coordinator, _ throws(Failure) in
                 WireQueueSettings(
                     try coordinator.configure(request.group, by: call.caller.principal) {
                         $0.apply(request.settings)
@@ -207,7 +216,7 @@ package struct ShareGroupService: Sendable {
     /// `configure` with the permissions of Kafka's group configs, which include no dead-letter topic.
     package var alterConfigs: Method<WireConfigureQueueRequest, WireQueueSettings> {
         var method = configure
-        method.admit = { request, caller throws(Failure) in
+        method.authorize = { request, caller throws(Failure) in
             try authorizer.require(.alterGroupConfigs(request.group), of: caller)
             return request.group
         }
@@ -217,7 +226,7 @@ package struct ShareGroupService: Sendable {
     /// `describe` with the permissions of Kafka's group configs.
     package var describeConfigs: Method<WireDescribeQueueRequest, WireQueueDescription> {
         var method = describe
-        method.admit = { request, caller throws(Failure) in
+        method.authorize = { request, caller throws(Failure) in
             try authorizer.require(.describeGroupConfigs(request.group), of: caller)
             return request.group
         }
@@ -239,11 +248,11 @@ package struct ShareGroupService: Sendable {
     }
 
     package var redeliver: Method<WireRedeliverRequest, WireRedeliverResponse> {
-        method("Redeliver", needs: { ($0.group, .consume, [$0.topic]) }) {
+        method("Redeliver", requiredAccess: { ($0.group, .consume, [$0.topic]) }) {
             request, shareGroups, call throws(Failure) in
             try Self.check(count: request.offsets.count)
             let id = try partition(request.partition, of: request.topic, in: image)
-            try shareGroups.change(call) { coordinator, _ throws(Failure) in
+            try shareGroups.applyChange(call) { coordinator, _ throws(Failure) in
                 try coordinator.redeliver(
                     request.offsets.map { Offset($0) }, of: id, in: request.group)
                 return WireRedeliverResponse()
@@ -252,7 +261,7 @@ package struct ShareGroupService: Sendable {
     }
 
     package var alterOffsets: Method<WireAlterQueueOffsetsRequest, WireAlterQueueOffsetsResponse> {
-        method("AlterOffsets", needs: { ($0.group, .consume, $0.offsets.map(\.topic)) }) {
+        method("AlterOffsets", requiredAccess: { ($0.group, .consume, $0.offsets.map(\.topic)) }) {
             request, shareGroups, call throws(Failure) in
             let image = image
             var starts: [TopicPartition: Offset] = [:]
@@ -260,7 +269,7 @@ package struct ShareGroupService: Sendable {
                 let id = try partition(wanted.partition, of: wanted.topic, in: image)
                 starts[id] = Offset(wanted.startOffset)
             }
-            try shareGroups.change(call) { coordinator, _ throws(Failure) in
+            try shareGroups.applyChange(call) { coordinator, _ throws(Failure) in
                 try coordinator.alterOffsets(starts, of: request.group, by: call.caller.principal)
                 return WireAlterQueueOffsetsResponse()
             }
@@ -269,13 +278,13 @@ package struct ShareGroupService: Sendable {
 
     package var deleteOffsets: Method<WireDeleteQueueOffsetsRequest, WireDeleteQueueOffsetsResponse>
     {
-        method("DeleteOffsets", needs: { ($0.group, .administer, $0.topics) }) {
+        method("DeleteOffsets", requiredAccess: { ($0.group, .administer, $0.topics) }) {
             request, shareGroups, call throws(Failure) in
             let image = image
             let topics = try request.topics.map { name throws(Failure) in
                 try partition(0, of: name, in: image).topic
             }
-            try shareGroups.change(call) { coordinator, _ throws(Failure) in
+            try shareGroups.applyChange(call) { coordinator, _ throws(Failure) in
                 try coordinator.deleteOffsets(in: Set(topics), of: request.group)
                 return WireDeleteQueueOffsetsResponse()
             }
@@ -283,7 +292,8 @@ package struct ShareGroupService: Sendable {
     }
 
     package var describe: Method<WireDescribeQueueRequest, WireQueueDescription> {
-        method("Describe", needs: { ($0.group, .describe, []) }) { request, shareGroups, call in
+        method("Describe", requiredAccess: { ($0.group, .describe, []) }) {
+            request, shareGroups, call in
             shareGroups.log.respond(call) { () throws(Failure) in
                 let (shareGroup, image) = (
                     try shareGroups.coordinator.shareGroup(request.group), image
@@ -312,9 +322,9 @@ package struct ShareGroupService: Sendable {
     }
 
     package var delete: Method<WireDeleteQueueRequest, WireDeleteQueueResponse> {
-        method("Delete", needs: { ($0.group, .administer, []) }) {
+        method("Delete", requiredAccess: { ($0.group, .administer, []) }) {
             request, shareGroups, call throws(Failure) in
-            try shareGroups.change(call) { coordinator, _ throws(Failure) in
+            try shareGroups.applyChange(call) { coordinator, _ throws(Failure) in
                 try coordinator.delete(request.group)
                 return WireDeleteQueueResponse()
             }

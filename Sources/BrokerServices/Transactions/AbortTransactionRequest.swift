@@ -37,13 +37,13 @@ package struct AbortTransactionRequest: PartitionRequest {
 
     package func serve(on replica: Replica, in service: PartitionService, _ call: ServiceCall<Void>)
     {
-        let found: ServiceCall<OpenTransaction?> = call.step { open throws(Failure) in
+        let found: ServiceCall<OpenTransaction?> = call.chainedCall { open throws(Failure) in
             guard let open else { return call.succeed(()) }
             guard let transactions = service.transactions else {
                 throw Failure(.invalidRequest, "this broker does not support transactions")
             }
-            let fenced: ServiceCall<Void> = call.step { _ in
-                replica.eventLoop.runNow {
+            let fenced: ServiceCall<Void> = call.chainedCall { _ in
+                replica.eventLoop.executeInlineOrEnqueue {
                     replica.abortTransaction(ofFenced: open.producer, start: open.start) {
                         call.complete($0)
                     }
@@ -51,7 +51,7 @@ package struct AbortTransactionRequest: PartitionRequest {
             }
             transactions.fence(open.producer, abortsOngoing: abortsOngoing, fenced)
         }
-        replica.eventLoop.runNow {
+        replica.eventLoop.executeInlineOrEnqueue {
             found.complete(Result { () throws(Failure) in try find(in: replica) })
         }
     }

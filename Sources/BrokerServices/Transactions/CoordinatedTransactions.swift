@@ -92,7 +92,7 @@ package final class CoordinatedTransactions: CoordinatedState {
             write(marker, of: markers.transactionalID, failures: 0, then: written)
         }
         // This runs asynchronously, and also completes a transaction that has no participants.
-        log.after(.zero, written)
+        log.schedule(after: .zero, written)
     }
 
     /// Retries for as long as this broker is the coordinator (T7: every participant gets the outcome).
@@ -101,7 +101,7 @@ package final class CoordinatedTransactions: CoordinatedState {
     ) {
         route.write(
             marker,
-            log.call { [self] result in
+            log.makeCall { [self] result in
                 guard case .failure(let error) = result else { return done() }
                 if failures == 20 {
                     log.replica.environment.logger.warning(
@@ -109,7 +109,7 @@ package final class CoordinatedTransactions: CoordinatedState {
                         metadata: ["transactionalID": "\(id)", "error": "\(error)"])
                 }
                 let backoff = Backoff(initial: .milliseconds(5), limit: .milliseconds(640))
-                log.after(backoff.pause(after: failures + 1)) { [self] in
+                log.schedule(after: backoff.delay(after: failures + 1)) { [self] in
                     write(marker, of: id, failures: failures + 1, then: done)
                 }
             })

@@ -66,7 +66,7 @@ package struct MarkerRoute: Sendable {
                         group: group, producerID: producerID, number: marker.number,
                         commits: marker.decision.commits, $0)
                 }
-            } elsewhere: { broker, call in
+            } ifRemote: { broker, call in
                 peers.write(marker, in: .none, at: broker, call)
             }
         }

@@ -19,7 +19,9 @@ struct MarkerRequest: PartitionRequest {
     var leaderEpoch: LeaderEpoch
 
     func serve(on replica: Replica, in service: PartitionService, _ call: ServiceCall<Void>) {
-        replica.eventLoop.runNow { replica.write(marker, in: leaderEpoch) { call.complete($0) } }
+        replica.eventLoop.executeInlineOrEnqueue {
+            replica.write(marker, in: leaderEpoch) { call.complete($0) }
+        }
     }
 
     func forward(
@@ -57,7 +59,7 @@ package struct ProducersRequest: PartitionRequest {
     package func serve(
         on replica: Replica, in service: PartitionService, _ call: ServiceCall<[Producer]>
     ) {
-        replica.eventLoop.runNow {
+        replica.eventLoop.executeInlineOrEnqueue {
             guard let log = replica.log, allowsFollower || replica.leader != nil else {
                 return call.fail(replica.unavailable())
             }

@@ -135,7 +135,8 @@ package final class TransactionService: Sendable {
     ) {
         withSpareProducerID(for: id, call) { [self] spare in
             perform(
-                .initialize(timeout: timeout, resuming: producer, spareID: spare), for: id, call)
+                .initialize(timeout: timeout, resuming: producer, spareProducerID: spare), for: id,
+                call)
         }
     }
 
@@ -145,10 +146,11 @@ package final class TransactionService: Sendable {
         _ call: ServiceCall<TransactionResponse>
     ) {
         guard producer.isExhausted else {
-            return perform(.end(commits: commits, by: producer, spareID: nil), for: id, call)
+            return perform(
+                .end(commits: commits, by: producer, spareProducerID: nil), for: id, call)
         }
         withSpareProducerID(for: id, call) { [self] spare in
-            perform(.end(commits: commits, by: producer, spareID: spare), for: id, call)
+            perform(.end(commits: commits, by: producer, spareProducerID: spare), for: id, call)
         }
     }
 
@@ -156,7 +158,7 @@ package final class TransactionService: Sendable {
         for id: String, _ call: ServiceCall<TransactionResponse>, _ next: @escaping (Int64) -> Void
     ) {
         if let denial = denial(.write(id: id), of: call.caller) { return call.fail(denial) }
-        let spare: ServiceCall<Int64> = call.step { next($0) }
+        let spare: ServiceCall<Int64> = call.chainedCall { next($0) }
         Task {
             do {
                 spare.succeed(try await producerIDs.next())
@@ -180,7 +182,7 @@ package final class TransactionService: Sendable {
             : .verify(entry.participant, by: entry.producer)
         coordinators.serve(entry.transactionalID, call) { state throws(Failure) in
             try state.perform(request, for: entry.transactionalID, call.converting { $0.number })
-        } elsewhere: { [peers] broker, call in
+        } ifRemote: { [peers] broker, call in
             peers.addOrVerifyParticipant(entry, adds: adds, at: broker, call)
         }
     }

@@ -27,7 +27,7 @@ extension Admin {
         var request = WireDescribeChangesRequest()
         while changes.count < count {
             request.maxChanges = Int32(clamping: count - changes.count)
-            let response: WireDescribeChangesResponse = try await core.callAny(
+            let response: WireDescribeChangesResponse = try await core.callAnyBroker(
                 Self.service + "DescribeChanges", request, attemptTimeout: .seconds(10))
             changes += response.changes.map { change in
                 ClusterChangeDescription(

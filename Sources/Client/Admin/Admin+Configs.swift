@@ -13,7 +13,7 @@ extension Admin {
         var request = WireDescribeConfigsRequest()
         (request.resourceType, request.resourceName) = resource.wire
         request.names = names
-        let response: WireDescribeConfigsResponse = try await core.callAny(
+        let response: WireDescribeConfigsResponse = try await core.callAnyBroker(
             Self.service + "DescribeConfigs", request)
         return response.entries.map(ConfigEntry.init).sorted { $0.name < $1.name }
     }
@@ -32,7 +32,7 @@ extension Admin {
         request.changes = changes.map(\.wire)
         request.validateOnly = validateOnly
         request.force = force
-        let _: WireAlterConfigsResponse = try await core.callAny(
+        let _: WireAlterConfigsResponse = try await core.callAnyBroker(
             Self.service + "AlterConfigs", request)
     }
 
@@ -42,7 +42,7 @@ extension Admin {
     ///
     /// - Throws: `CLUSTER_AUTHORIZATION_FAILED`, or a common error (see `Admin`).
     public func describeFeatures() async throws(MillraceError) -> [FeatureDescription] {
-        let response: WireDescribeFeaturesResponse = try await core.callAny(
+        let response: WireDescribeFeaturesResponse = try await core.callAnyBroker(
             Self.service + "DescribeFeatures", WireDescribeFeaturesRequest())
         return response.features.map(FeatureDescription.init).sorted { $0.name < $1.name }
     }
@@ -62,7 +62,7 @@ extension Admin {
         var request = WireUpdateFeaturesRequest()
         request.updates = [update]
         request.validateOnly = validateOnly
-        let response: WireUpdateFeaturesResponse = try await core.callAny(
+        let response: WireUpdateFeaturesResponse = try await core.callAnyBroker(
             Self.service + "UpdateFeatures", request)
         return response.features.map(FeatureDescription.init).sorted { $0.name < $1.name }
     }

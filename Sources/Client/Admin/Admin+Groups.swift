@@ -12,7 +12,7 @@ extension Admin {
     ///
     /// - Throws: `NETWORK_EXCEPTION`, or another common error (see `Admin`).
     public func listGroups() async throws(MillraceError) -> GroupList {
-        let response: WireListGroupsResponse = try await core.callAny(
+        let response: WireListGroupsResponse = try await core.callAnyBroker(
             Self.groups + "ListGroups", WireListGroupsRequest(),
             attemptTimeout: Self.groupAttemptTimeout)
         return GroupList(
@@ -27,7 +27,7 @@ extension Admin {
         var request = WireDescribeGroupRequest()
         request.group = name
         request.withLag = true
-        let response: WireDescribeGroupResponse = try await core.callAny(
+        let response: WireDescribeGroupResponse = try await core.callAnyBroker(
             Self.groups + "DescribeGroup", request, attemptTimeout: Self.groupAttemptTimeout)
         return GroupDescription(response)
     }
@@ -42,7 +42,7 @@ extension Admin {
         var request = WireCommitOffsetsRequest()
         request.group = group
         request.offsets = offsets.map(WireOffsetCommit.init)
-        let response: WireCommitOffsetsResponse = try await core.callAny(
+        let response: WireCommitOffsetsResponse = try await core.callAnyBroker(
             Self.groups + "CommitOffsets", request, attemptTimeout: Self.groupAttemptTimeout)
         return response.results.errors
     }
@@ -57,7 +57,7 @@ extension Admin {
         var request = WireDeleteOffsetsRequest()
         request.group = group
         request.partitions = partitions.byTopic
-        let response: WireDeleteOffsetsResponse = try await core.callAny(
+        let response: WireDeleteOffsetsResponse = try await core.callAnyBroker(
             Self.groups + "DeleteOffsets", request, attemptTimeout: Self.groupAttemptTimeout)
         return response.results.errors
     }
@@ -68,7 +68,7 @@ extension Admin {
     public func deleteGroup(_ name: String) async throws(MillraceError) {
         var request = WireDeleteGroupRequest()
         request.group = name
-        let _: WireDeleteGroupResponse = try await core.callAny(
+        let _: WireDeleteGroupResponse = try await core.callAnyBroker(
             Self.groups + "DeleteGroup", request, attemptTimeout: Self.groupAttemptTimeout
         ) { error in
             // An earlier attempt, whose response was lost, deleted the group.

@@ -6,7 +6,7 @@ extension Admin {
     package func describeNodeProblems(
         via broker: BrokerAddress
     ) async throws(MillraceError) -> [Int32: [HealthFinding]] {
-        let response: WireDescribeHealthResponse = try await core.callAddress(
+        let response: WireDescribeHealthResponse = try await core.callNode(
             broker, Self.service + "DescribeHealth", WireDescribeHealthRequest(),
             timeout: .seconds(5))
         let nodes = response.nodes.filter(\.reachable)

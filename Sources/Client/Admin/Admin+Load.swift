@@ -62,7 +62,7 @@ extension Admin {
         var request = WireDescribeLoadRequest()
         request.partitions = partitions
         request.topics = topics
-        let response: WireDescribeLoadResponse = try await core.callAny(
+        let response: WireDescribeLoadResponse = try await core.callAnyBroker(
             Self.service + "DescribeLoad", request)
         return ClusterLoadDescription(
             brokers: response.brokers.map { broker in

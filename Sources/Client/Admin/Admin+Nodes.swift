@@ -50,7 +50,7 @@ extension Admin {
         at address: BrokerAddress, until end: NIODeadline
     ) async -> Result<NodeReport, MillraceError> {
         do throws(MillraceError) {
-            let response: WireDescribeNodeResponse = try await core.callAddress(
+            let response: WireDescribeNodeResponse = try await core.callNode(
                 address, Self.service + "DescribeNode", WireDescribeNodeRequest(),
                 timeout: Duration(end - core.now))
             return .success(NodeReport(response, at: address))

@@ -86,7 +86,7 @@ extension Admin {
                 wire.pinning = pinning
                 return wire
             }
-            let response: WireAlterPartitionReassignmentsResponse = try await core.callAny(
+            let response: WireAlterPartitionReassignmentsResponse = try await core.callAnyBroker(
                 Self.service + "AlterPartitionReassignments", request)
             for result in response.results where !result.error.isEmpty {
                 errors.append(
@@ -133,7 +133,7 @@ extension Admin {
             request.electionType = .unclean
             request.logEnds = try await logEnds(of: Set(partitions))
         }
-        let response: WireElectLeadersResponse = try await core.callAny(
+        let response: WireElectLeadersResponse = try await core.callAnyBroker(
             Self.service + "ElectLeaders", request)
         var elected: [ElectedLeader] = []
         var failed: [PartitionError] = []
@@ -168,7 +168,7 @@ extension Admin {
         var ends: [WireElectLeadersRequest.LogEnd] = []
         for broker in try await describeCluster().nodes
         where broker.role == .broker && broker.isFenced != true {
-            let response: WireDescribeLogDirsResponse = try await core.callAddress(
+            let response: WireDescribeLogDirsResponse = try await core.callNode(
                 BrokerAddress(host: broker.host, port: broker.port),
                 Self.service + "DescribeLogDirs", request)
             for replica in response.logDirs.flatMap(\.replicas)

@@ -12,7 +12,7 @@ extension Admin {
     public func describeQuorum(
         timeout: Duration? = nil
     ) async throws(MillraceError) -> QuorumDescription {
-        let response: WireDescribeQuorumResponse = try await core.callAny(
+        let response: WireDescribeQuorumResponse = try await core.callAnyBroker(
             Self.quorum + "DescribeQuorum", WireDescribeQuorumRequest(), timeout: timeout,
             attemptTimeout: Self.attemptTimeout(within: timeout))
         return QuorumDescription(response)
@@ -46,7 +46,7 @@ extension Admin {
         request.port = Int32(clamping: address.port)
         request.force = force
         if validateOnly { return try await validate(.add(request), timeout: timeout) }
-        let response: WireAddVoterResponse = try await core.callAny(
+        let response: WireAddVoterResponse = try await core.callAnyBroker(
             Self.quorum + "AddVoter", request, timeout: timeout, attemptTimeout: .seconds(10))
         return response.voters.map(QuorumReplicaDescription.init)
     }
@@ -69,7 +69,7 @@ extension Admin {
         request.directoryID = directoryID ?? ""
         request.force = force
         if validateOnly { return try await validate(.remove(request), timeout: timeout) }
-        let response: WireRemoveVoterResponse = try await core.callAny(
+        let response: WireRemoveVoterResponse = try await core.callAnyBroker(
             Self.quorum + "RemoveVoter", request, timeout: timeout, attemptTimeout: .seconds(10)
         ) { error in
             // An earlier attempt, whose response was lost, may have removed the voter.
@@ -88,14 +88,14 @@ extension Admin {
     ) async throws(MillraceError) -> [QuorumReplicaDescription] {
         var request = WireValidateVoterChangeRequest()
         request.change = change
-        let response: WireValidateVoterChangeResponse = try await core.callAny(
+        let response: WireValidateVoterChangeResponse = try await core.callAnyBroker(
             Self.quorum + "ValidateVoterChange", request, timeout: timeout,
             attemptTimeout: .seconds(10))
         return response.voters.map(QuorumReplicaDescription.init)
     }
 
     private func wireVoters() async throws(MillraceError) -> [WireQuorumReplica] {
-        let response: WireDescribeQuorumResponse = try await core.callAny(
+        let response: WireDescribeQuorumResponse = try await core.callAnyBroker(
             Self.quorum + "DescribeQuorum", WireDescribeQuorumRequest())
         return response.voters
     }
@@ -114,7 +114,7 @@ extension Admin {
         var successor = target
         if successor == nil { successor = try await describeQuorum(timeout: timeout).successor }
         if let successor { request.to = successor }
-        let response: WireTransferLeadershipResponse = try await core.callAny(
+        let response: WireTransferLeadershipResponse = try await core.callAnyBroker(
             Self.quorum + "TransferLeadership", request, timeout: timeout,
             isIdempotent: successor != nil, attemptTimeout: .seconds(10))
         return QuorumLeader(id: response.leaderID, epoch: response.leaderEpoch)
@@ -131,7 +131,7 @@ extension Admin {
     ) async throws(MillraceError) -> MetadataEntry {
         var request = WireShowMetadataRequest()
         request.path = path
-        let response: WireShowMetadataResponse = try await core.callAny(
+        let response: WireShowMetadataResponse = try await core.callAnyBroker(
             Self.quorum + "ShowMetadata", request)
         return MetadataEntry(
             path: response.path.isEmpty ? path : response.path,
@@ -152,7 +152,7 @@ extension Admin {
         var request = WireDumpMetadataRequest()
         if let offset { request.fromOffset = offset }
         request.maxRecords = Int32(clamping: maxRecords)
-        let response: WireDumpMetadataResponse = try await core.callAny(
+        let response: WireDumpMetadataResponse = try await core.callAnyBroker(
             Self.quorum + "DumpMetadata", request)
         return MetadataDump(
             records: response.records.map { record in

@@ -62,7 +62,7 @@ extension Admin {
         var found = RecoverableLogs()
         var logs = LogsByTopic()
         for broker in try await describeCluster().nodes where broker.role == .broker {
-            let response: WireDescribeLogDirsResponse? = try? await core.callAddress(
+            let response: WireDescribeLogDirsResponse? = try? await core.callNode(
                 BrokerAddress(host: broker.host, port: broker.port),
                 Self.service + "DescribeLogDirs", WireDescribeLogDirsRequest())
             guard broker.isFenced != true, let response else {
@@ -106,7 +106,7 @@ extension Admin {
             wire.logEndOffset = copy.logEndOffset
             return wire
         }
-        let response: WireRestoreTopicResponse = try await core.callAny(
+        let response: WireRestoreTopicResponse = try await core.callAnyBroker(
             Self.service + "RestoreTopic", request)
         return response.partitions.map {
             RestoredPartition(
@@ -129,7 +129,7 @@ extension Admin {
         }
         var request = WireUseStrayLogRequest()
         request.name = log.name
-        let _: WireUseStrayLogResponse = try await core.callAddress(
+        let _: WireUseStrayLogResponse = try await core.callNode(
             BrokerAddress(host: broker.host, port: broker.port), Self.service + "UseStrayLog",
             request)
     }
@@ -145,7 +145,7 @@ extension Admin {
             var request = WireDeleteStrayLogsRequest()
             request.names = logs.filter { $0.broker == broker.id }.map(\.name)
             guard !request.names.isEmpty else { continue }
-            let response: WireDeleteStrayLogsResponse = try await core.callAddress(
+            let response: WireDeleteStrayLogsResponse = try await core.callNode(
                 BrokerAddress(host: broker.host, port: broker.port),
                 Self.service + "DeleteStrayLogs", request)
             count += response.names.count

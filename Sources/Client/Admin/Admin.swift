@@ -38,7 +38,7 @@ public final class Admin: Sendable {
         request.configs = topic.configs
         request.validateOnly = validateOnly
         request.requestID = UniqueID.random().description
-        let response: WireCreateTopicResponse = try await core.callAny(
+        let response: WireCreateTopicResponse = try await core.callAnyBroker(
             Self.service + "CreateTopic", request, timeout: timeout)
         return CreatedTopic(
             name: response.name, id: response.topicID, partitions: response.partitions,
@@ -60,7 +60,7 @@ public final class Admin: Sendable {
         request.name = topic
         request.partitions = count
         request.validateOnly = validateOnly
-        let response: WireCreatePartitionsResponse = try await core.callAny(
+        let response: WireCreatePartitionsResponse = try await core.callAnyBroker(
             Self.service + "CreatePartitions", request)
         return response.created
     }
@@ -73,7 +73,7 @@ public final class Admin: Sendable {
         request.name = name
         // Delete by id, so that a retry cannot delete a recreated topic of the same name.
         request.topicID = try await describeTopic(name).id
-        let _: WireDeleteTopicResponse = try await core.callAny(
+        let _: WireDeleteTopicResponse = try await core.callAnyBroker(
             Self.service + "DeleteTopic", request)
     }
 
@@ -103,7 +103,7 @@ public final class Admin: Sendable {
         var request = WireMetadataRequest()
         request.topics = topics
         // A broker that is partitioned from the controllers may have stale leaders.
-        return try await core.callAny(
+        return try await core.callAnyBroker(
             MethodPath.metadata, request, isFresh: { $0.stalenessMs == 0 })
     }
 
@@ -121,7 +121,7 @@ public final class Admin: Sendable {
     public func describeCluster(
         timeout: Duration? = nil
     ) async throws(MillraceError) -> ClusterDescription {
-        let response: WireDescribeClusterResponse = try await core.callAny(
+        let response: WireDescribeClusterResponse = try await core.callAnyBroker(
             Self.service + "DescribeCluster", WireDescribeClusterRequest(), timeout: timeout,
             attemptTimeout: Self.attemptTimeout(within: timeout))
         return ClusterDescription(
@@ -137,7 +137,7 @@ public final class Admin: Sendable {
     public func unregisterBroker(_ id: Int32) async throws(MillraceError) {
         var request = WireUnregisterBrokerRequest()
         request.id = id
-        let _: WireUnregisterBrokerResponse = try await core.callAny(
+        let _: WireUnregisterBrokerResponse = try await core.callAnyBroker(
             Self.service + "UnregisterBroker", request
         ) { error in
             // An earlier attempt, whose response was lost, unregistered the broker.
@@ -227,7 +227,7 @@ extension Admin {
         for broker in brokers {
             let response: WireDescribeLogDirsResponse
             do throws(MillraceError) {
-                response = try await core.callAddress(
+                response = try await core.callNode(
                     BrokerAddress(host: broker.host, port: broker.port),
                     Self.service + "DescribeLogDirs", request)
             } catch {
@@ -281,7 +281,7 @@ extension Admin {
         move.partition = partition
         move.logDir = directory
         request.moves = [move]
-        let response: WireAlterReplicaLogDirsResponse = try await core.callAddress(
+        let response: WireAlterReplicaLogDirsResponse = try await core.callNode(
             BrokerAddress(host: node.host, port: node.port),
             Self.service + "AlterReplicaLogDirs", request)
         if let result = response.results.first, !result.error.isEmpty {

@@ -83,7 +83,7 @@ public struct ConsumedRecords: Sendable {
     /// The position after these records.
     var end: ReadPosition { ReadPosition(offset: next, epoch: gap == nil ? epoch : nil) }
     /// The position before these records.
-    var beginning: ReadPosition { ReadPosition(offset: start, epoch: nil) }
+    var startPosition: ReadPosition { ReadPosition(offset: start, epoch: nil) }
 
     /// Returns the records from `offset` on.
     func from(_ offset: Offset) -> ConsumedRecords {

@@ -67,7 +67,7 @@ extension Consumer {
                 progress.finishOutstanding()
             }
             let commitsAll = offsets == nil
-            let wanted = offsets ?? progress.finished()
+            let wanted = offsets ?? progress.processedOffsets()
             // Enqueue the commit before the loop learns that partitions are idle, so that it precedes their release.
             core.eventLoop.execute {
                 membership.commit(wanted, commitsAll: commitsAll, done: done)
@@ -91,7 +91,7 @@ extension Consumer {
             partitions.partitions = names.map(\.partition)
             return partitions
         }
-        let response: WireFetchOffsetsResponse = try await core.callAny(
+        let response: WireFetchOffsetsResponse = try await core.callAnyBroker(
             CoordinatorConnection.path("FetchOffsets"), request)
         var committed: [TopicPartition: GroupOffset] = [:]
         for offset in response.offsets where offset.hasOffset {

@@ -16,8 +16,8 @@ extension Consumer {
 
     private struct HandlerResult: Sendable {
         /// The number of records that were passed to the handler.
-        var started = 0
-        var done = 0
+        var startedCount = 0
+        var completedCount = 0
         var isPartitionRevoked = false
         var error: (any Error)?
     }
@@ -72,10 +72,10 @@ extension Consumer {
                     }
                 case .handled(let work, let handled):
                     running -= 1
-                    let progress = schedule.finish(work, count: handled.done)
+                    let progress = schedule.finish(work, count: handled.completedCount)
                     buffer.withProgress {
                         $0.finish(
-                            work.fetcherID, at: progress.position, count: handled.started,
+                            work.fetcherID, at: progress.position, count: handled.startedCount,
                             bytes: progress.bytes)
                     }
                     if handled.isPartitionRevoked { schedule.drop(work.fetcherID) }
@@ -87,9 +87,9 @@ extension Consumer {
                 }
             }
         }
-        let unfinished = schedule.unfinished
+        let unprocessedBatches = schedule.unprocessedBatches
         buffer.withProgress { progress in
-            for (number, batches) in unfinished {
+            for (number, batches) in unprocessedBatches {
                 for batch in batches.reversed() {
                     progress.requeue(batch, of: number, isCounted: true)
                 }
@@ -136,14 +136,14 @@ extension Consumer {
             case .cancelled:
                 return handled
             }
-            handled.started += 1
+            handled.startedCount += 1
             do {
                 try await handler(item.record)
             } catch {
                 handled.error = error
                 return handled
             }
-            handled.done += 1
+            handled.completedCount += 1
             if SystemClock.now >= end { break }
         }
         return handled

@@ -55,7 +55,7 @@ extension Consumer {
         var records: [ConsumedRecord] = []
         while records.count < count {
             let next = await buffer.next(
-                for: .poll, continues: !records.isEmpty, until: deadline)
+                for: .poll, isContinuation: !records.isEmpty, until: deadline)
             guard case .records(let taken) = next else {
                 if case .failed(let error) = next { throw error }
                 if records.isEmpty, buffer.isDrained { await leaveGroup() }
@@ -63,7 +63,7 @@ extension Consumer {
             }
             let new: ArraySlice<ConsumedRecord>
             do throws(MillraceError) {
-                new = try decoded.records(of: taken)
+                new = try decodedRemainder.records(of: taken)
             } catch {
                 // Put the undecodable records back, and return the preceding ones first.
                 buffer.withProgress {
@@ -77,7 +77,7 @@ extension Consumer {
             let rest = new.dropFirst(fitting.count)
             if let first = rest.first {
                 buffer.withProgress { $0.truncateLast(taken, at: Offset(first.offset)) }
-                decoded.keep(rest, of: taken)
+                decodedRemainder.keep(rest, of: taken)
             }
         }
         return records
@@ -86,7 +86,7 @@ extension Consumer {
     // MARK: Positions
 
     /// The currently assigned partitions.
-    public var assignment: [TopicPartition] { buffer.withProgress { $0.names } }
+    public var assignment: [TopicPartition] { buffer.withProgress { $0.assignedPartitions } }
 
     /// Returns the offset of the next record to be returned, or `nil` if it is not known yet.
     public func position(of partition: TopicPartition) -> Int64? {

@@ -18,7 +18,7 @@ public final class Consumer: AsyncSequence, Sendable {
     let fetchers: ConsumerFetchers
     /// `nil` with manual assignment.
     let membership: GroupMembership?
-    let decoded = DecodedRemainder()
+    let decodedRemainder = DecodedRemainder()
 
     /// Creates a consumer of manually assigned partitions.
     ///

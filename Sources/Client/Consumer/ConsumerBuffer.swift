@@ -25,8 +25,8 @@ final class ConsumerBuffer: Sendable {
         var progress: ConsumerProgress
         /// The result that follows the buffered records.
         var end: ReadResult?
-        /// The waiting reader, with `continues` set if it is adding to records that it has already received.
-        var reader: (shot: OneShot<ReadResult>, name: Reader, continues: Bool)?
+        /// The waiting reader, with `isContinuation` set if it is adding to records that it has already received.
+        var reader: (promise: OneShot<ReadResult>, name: Reader, isContinuation: Bool)?
         /// Records are delivered only until this time; see `MemberLease`.
         var leaseExpiry: NIODeadline
         /// The handlers that are waiting for the lease to be extended.
@@ -47,7 +47,7 @@ final class ConsumerBuffer: Sendable {
         self.eventLoop = eventLoop
         state = Mutex(
             State(
-                progress: ConsumerProgress(configuration, awaitsReader: isInGroup),
+                progress: ConsumerProgress(configuration, marksProcessedOnNextRead: isInGroup),
                 leaseExpiry: isInGroup ? .distantPast : .distantFuture,
                 lastProgressAt: eventLoop.now))
     }
@@ -168,20 +168,20 @@ final class ConsumerBuffer: Sendable {
     /// Waits for the next records, or returns `ended` if the task is cancelled.
     ///
     /// A second concurrent reader gets an error.
-    /// - Parameter continues: If true, the previously returned records are not marked as processed.
+    /// - Parameter isContinuation: If true, the previously returned records are not marked as processed.
     func next(
-        for reader: Reader, continues: Bool = false, until deadline: NIODeadline? = nil
+        for reader: Reader, isContinuation: Bool = false, until deadline: NIODeadline? = nil
     ) async -> ReadResult {
         var timer: Scheduled<Void>?
         let next = await OneShot<ReadResult>.value(whenCancelled: .ended) { promise in
             update { state in
-                if state.reader?.shot.isPending == true {
+                if state.reader?.promise.isPending == true {
                     promise.resolve(.failed(.invalidArgument("only one task at a time may read")))
                     return
                 }
                 state.lastProgressAt = eventLoop.now
-                if !continues { state.progress.beginRead(for: reader) }
-                state.reader = (promise, reader, continues)
+                if !isContinuation { state.progress.beginRead(for: reader) }
+                state.reader = (promise, reader, isContinuation)
                 serveReader(&state)
             }
             if let deadline, promise.isPending {
@@ -196,7 +196,7 @@ final class ConsumerBuffer: Sendable {
 
     /// Delivers records or the end of the sequence to the waiting reader, if possible.
     private func serveReader(_ state: inout State) {
-        guard let (promise, name, continues) = state.reader else { return }
+        guard let (promise, name, isContinuation) = state.reader else { return }
         // A cancelled reader takes nothing, so that the records remain for the next one.
         guard promise.isPending else { return state.reader = nil }
         if eventLoop.now < state.leaseExpiry, let taken = state.progress.take(for: name) {
@@ -208,7 +208,7 @@ final class ConsumerBuffer: Sendable {
             // Buffered records may be waiting for the lease to be renewed; the end comes after them.
             state.reader = nil
             // The reader returns its partial result first, and gets the error on its next call.
-            if continues, case .failed = end {
+            if isContinuation, case .failed = end {
                 promise.resolve(.timedOut)
                 return
             }

@@ -29,15 +29,15 @@ struct ConsumerProgress: Sendable {
 
     private struct Partition: Sendable {
         let name: TopicPartition
-        var waiting: Deque<ConsumedRecords> = []
-        /// The size of `waiting`, plus the records that handlers have taken but not finished.
+        var buffered: Deque<ConsumedRecords> = []
+        /// The size of `buffered`, plus the records that handlers have taken but not finished.
         var bytes = 0
         /// The position of the next record to deliver; `nil` until the start is known.
         var delivered: ReadPosition?
         /// The lowest offset consumed since the partition was assigned; `nil` until the start is known.
         var start: Offset?
         /// The reader has processed all records before this position.
-        var finished: ReadPosition?
+        var processed: ReadPosition?
         /// The position that the application has committed explicitly.
         var markedProcessed: ReadPosition?
         var highWatermark: Offset?
@@ -47,17 +47,18 @@ struct ConsumerProgress: Sendable {
         var isRevoked = false
         var isQueued = false
 
-        /// The later of `finished` and `markedProcessed`.
-        var done: ReadPosition? {
-            guard let markedProcessed, let finished, markedProcessed.offset > finished.offset else {
-                return finished
+        /// The later of `processed` and `markedProcessed`.
+        var commitPosition: ReadPosition? {
+            guard let markedProcessed, let processed, markedProcessed.offset > processed.offset
+            else {
+                return processed
             }
             return markedProcessed
         }
     }
 
     /// Whether records count as processed only at the reader's next request, as in a group.
-    let awaitsReader: Bool
+    let marksProcessedOnNextRead: Bool
     private let prefetchBytes: Int
     private let bufferBytes: Int
 
@@ -74,8 +75,8 @@ struct ConsumerProgress: Sendable {
     /// Whether the event loop needs to be notified.
     private var hasChanges = false
 
-    init(_ configuration: ConsumerConfiguration, awaitsReader: Bool) {
-        self.awaitsReader = awaitsReader
+    init(_ configuration: ConsumerConfiguration, marksProcessedOnNextRead: Bool) {
+        self.marksProcessedOnNextRead = marksProcessedOnNextRead
         prefetchBytes = configuration.prefetchBytes
         bufferBytes = configuration.bufferBytes
     }
@@ -96,7 +97,7 @@ struct ConsumerProgress: Sendable {
     /// Sets the partition's start position.
     mutating func started(_ fetcherID: Int, at position: ReadPosition) {
         partitions[fetcherID]?.delivered = position
-        partitions[fetcherID]?.finished = position
+        partitions[fetcherID]?.processed = position
         updateStart(fetcherID, position.offset)
     }
 
@@ -121,9 +122,9 @@ struct ConsumerProgress: Sendable {
         guard let fetcherID = fetcherIDs[name], let partition = partitions[fetcherID] else {
             return
         }
-        let dropped = partition.waiting.reduce(0) { $0 + $1.byteCount }
+        let dropped = partition.buffered.reduce(0) { $0 + $1.byteCount }
         partitions[fetcherID]?.isRevoked = true
-        partitions[fetcherID]?.waiting = []
+        partitions[fetcherID]?.buffered = []
         free(dropped, of: fetcherID)
     }
 
@@ -142,7 +143,7 @@ struct ConsumerProgress: Sendable {
         } else {
             // Keep the entry until processing ends, so that the partition counts as busy.
             partitions[fetcherID]?.isRevoked = true
-            partitions[fetcherID]?.waiting = []
+            partitions[fetcherID]?.buffered = []
         }
     }
 
@@ -174,15 +175,15 @@ struct ConsumerProgress: Sendable {
         return max(0, max(end, 0) - max(delivered.offset, 0))
     }
 
-    var names: [TopicPartition] { fetcherIDs.keys.sorted() }
+    var assignedPartitions: [TopicPartition] { fetcherIDs.keys.sorted() }
 
     /// Returns the processed positions of `names`, or of all partitions.
-    func finished(of names: [TopicPartition]? = nil) -> [GroupOffset] {
-        offsets(of: names ?? self.names) { $0.done }
+    func processedOffsets(of names: [TopicPartition]? = nil) -> [GroupOffset] {
+        offsets(of: names ?? assignedPartitions) { $0.commitPosition }
     }
 
     /// Returns the delivered positions of those partitions in `names` that have delivered records.
-    func delivered(of names: [TopicPartition]) -> [GroupOffset] {
+    func deliveredOffsets(of names: [TopicPartition]) -> [GroupOffset] {
         offsets(of: names) { partition in
             guard let start = partition.start, let delivered = partition.delivered,
                 delivered.offset > start
@@ -208,7 +209,7 @@ struct ConsumerProgress: Sendable {
 
     mutating func add(_ records: ConsumedRecords, of fetcherID: Int) {
         guard partitions[fetcherID]?.isRevoked == false else { return }
-        partitions[fetcherID]?.waiting.append(records)
+        partitions[fetcherID]?.buffered.append(records)
         partitions[fetcherID]?.bytes += records.byteCount
         bytes += records.byteCount
         markReady(fetcherID)
@@ -288,8 +289,8 @@ struct ConsumerProgress: Sendable {
     /// Marks records as processed up to an explicit commit, which may be inside a batch or a requeued one.
     mutating func finish(upTo offset: GroupOffset) {
         guard let fetcherID = fetcherIDs[offset.topicPartition],
-            let done = partitions[fetcherID]?.done,
-            done.offset.rawValue < offset.offset
+            let commitPosition = partitions[fetcherID]?.commitPosition,
+            commitPosition.offset.rawValue < offset.offset
         else { return }
         partitions[fetcherID]?.markedProcessed = ReadPosition(
             offset: Offset(offset.offset), epoch: offset.leaderEpoch.map { LeaderEpoch($0) })
@@ -302,18 +303,18 @@ struct ConsumerProgress: Sendable {
     mutating func take(for reader: Reader) -> DeliveredRecords? {
         while let fetcherID = readyQueue.popFirst() {
             partitions[fetcherID]?.isQueued = false
-            guard isReadable(fetcherID), let records = partitions[fetcherID]?.waiting.popFirst()
+            guard isReadable(fetcherID), let records = partitions[fetcherID]?.buffered.popFirst()
             else { continue }
             markReady(fetcherID)
             let taken = DeliveredRecords(fetcherID: fetcherID, records: records)
             guard reader != .handlers else { return taken }
             free(records.byteCount, of: fetcherID)
             partitions[fetcherID]?.delivered = records.end
-            if awaitsReader {
+            if marksProcessedOnNextRead {
                 partitions[fetcherID]?.inProgress += 1
                 outstanding.append(taken)
             } else {
-                partitions[fetcherID]?.finished = records.end
+                partitions[fetcherID]?.processed = records.end
             }
             return taken
         }
@@ -322,7 +323,7 @@ struct ConsumerProgress: Sendable {
 
     /// Requeues records that were taken for a reader that has been cancelled.
     mutating func undo(_ taken: DeliveredRecords, for reader: Reader) {
-        if reader != .handlers, awaitsReader {
+        if reader != .handlers, marksProcessedOnNextRead {
             outstanding.removeLast()
             finish(taken.fetcherID, at: nil, count: 1)
         }
@@ -345,8 +346,8 @@ struct ConsumerProgress: Sendable {
             if isCounted { free(records.byteCount, of: fetcherID) }
             return
         }
-        partitions[fetcherID]?.waiting.prepend(records)
-        partitions[fetcherID]?.delivered = records.beginning
+        partitions[fetcherID]?.buffered.prepend(records)
+        partitions[fetcherID]?.delivered = records.startPosition
         if !isCounted {
             partitions[fetcherID]?.bytes += records.byteCount
             bytes += records.byteCount
@@ -368,7 +369,7 @@ struct ConsumerProgress: Sendable {
         let inProgress = partition.inProgress - count
         partitions[fetcherID]?.inProgress = inProgress
         if let position {
-            partitions[fetcherID]?.finished = position
+            partitions[fetcherID]?.processed = position
             if currentReader == .handlers { partitions[fetcherID]?.delivered = position }
         }
         free(bytes, of: fetcherID)
@@ -390,7 +391,7 @@ struct ConsumerProgress: Sendable {
 
     private func isReadable(_ fetcherID: Int) -> Bool {
         guard let partition = partitions[fetcherID] else { return false }
-        return !partition.isRevoked && !partition.waiting.isEmpty
+        return !partition.isRevoked && !partition.buffered.isEmpty
             && !paused.contains(partition.name)
     }
 }

@@ -39,7 +39,7 @@ struct HandlerSchedule {
         /// The index of the first of `steps`.
         var firstIndex = 0
         var batches: Deque<ConsumedRecords> = []
-        var finished: Offset?
+        var processedOffset: Offset?
     }
 
     private let order: ProcessingOrder
@@ -127,7 +127,7 @@ struct HandlerSchedule {
         while let step = partitions[fetcherID]?.steps.first, step.isDone {
             partitions[fetcherID]?.steps.removeFirst()
             partitions[fetcherID]?.firstIndex += 1
-            partitions[fetcherID]?.finished = step.position.offset
+            partitions[fetcherID]?.processedOffset = step.position.offset
             progress.position = step.position
             if step.isEnd {
                 progress.bytes += partitions[fetcherID]?.batches.popFirst()?.byteCount ?? 0
@@ -148,9 +148,9 @@ struct HandlerSchedule {
     }
 
     /// The unprocessed records of each partition, in order.
-    var unfinished: [(number: Int, batches: [ConsumedRecords])] {
+    var unprocessedBatches: [(number: Int, batches: [ConsumedRecords])] {
         partitions.sorted { $0.key < $1.key }.map { fetcherID, partition in
-            (fetcherID, partition.batches.map { $0.from(partition.finished ?? 0) })
+            (fetcherID, partition.batches.map { $0.from(partition.processedOffset ?? 0) })
         }
     }
 }

@@ -5,17 +5,17 @@ import NIOCore
 /// No pings are needed while records arrive. Afterwards the interval grows with the idle time, so that thousands of
 /// idle consumers cost little. In exchange, a long-idle consumer takes a few seconds to detect a stalled broker.
 enum KeepAlivePolicy {
-    static let shortest = TimeAmount.milliseconds(250)
+    static let minInterval = TimeAmount.milliseconds(250)
     /// The maximum interval during the first 20 seconds without records.
-    static let normal = TimeAmount.seconds(2)
+    static let defaultInterval = TimeAmount.seconds(2)
     /// The maximum interval, which is shorter than the broker's own ping interval.
-    static let longest = TimeAmount.seconds(8)
+    static let maxInterval = TimeAmount.seconds(8)
 
     /// Returns the ping interval after an idle time, or `nil` if no ping is needed yet.
     static func interval(afterIdle idleTime: TimeAmount) -> TimeAmount? {
-        guard idleTime >= shortest else { return nil }
-        let growing = max(shortest, min(.nanoseconds(idleTime.nanoseconds / 2), normal))
-        return max(growing, min(.nanoseconds(idleTime.nanoseconds / 10), longest))
+        guard idleTime >= minInterval else { return nil }
+        let growing = max(minInterval, min(.nanoseconds(idleTime.nanoseconds / 2), defaultInterval))
+        return max(growing, min(.nanoseconds(idleTime.nanoseconds / 10), maxInterval))
     }
 
     /// Returns how long a follower may be unresponsive before the consumer falls back to the leader, which is cheap.

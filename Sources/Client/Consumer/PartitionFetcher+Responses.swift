@@ -128,7 +128,7 @@ extension PartitionFetcher {
         let count = (failures?.count ?? 0) + 1
         failures = (count, failures?.since ?? core.now)
         let number = endPhase()
-        let pause = (backoff ?? core.backoff).pause(after: count)
+        let pause = (backoff ?? core.backoff).delay(after: count)
         phase = .waiting(
             core.eventLoop.scheduleTask(in: .init(pause)) {
                 // The loop still runs a timer that was cancelled by another timer with the same deadline.
@@ -151,7 +151,7 @@ extension PartitionFetcher {
         } else if let topic = core.metadata.topics[assignment.topic],
             !topic.partitions.indices.contains(Int(assignment.partition))
         {
-            error = ClientCore.noPartition(
+            error = ClientCore.unknownPartition(
                 assignment.partition, of: assignment.topic, count: topic.partitions.count)
         } else {
             unknownSince = nil
@@ -164,6 +164,6 @@ extension PartitionFetcher {
 
     func finish(_ error: MillraceError?) {
         stop()
-        ended(error)
+        onEnd(error)
     }
 }

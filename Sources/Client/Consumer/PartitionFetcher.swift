@@ -29,7 +29,7 @@ final class PartitionFetcher: @unchecked Sendable {
     let buffer: ConsumerBuffer
     let configuration: ConsumerConfiguration
     let isInGroup: Bool
-    let ended: (MillraceError?) -> Void
+    let onEnd: (MillraceError?) -> Void
 
     var phase = Phase.idle
     /// Incremented with each phase, so that callbacks of earlier phases are ignored.
@@ -64,7 +64,7 @@ final class PartitionFetcher: @unchecked Sendable {
     init(
         id: Int, assignment: ConsumerAssignment, epoch: LeaderEpoch?, core: ClientCore,
         buffer: ConsumerBuffer, configuration: ConsumerConfiguration, isInGroup: Bool,
-        ended: @escaping (MillraceError?) -> Void
+        onEnd: @escaping (MillraceError?) -> Void
     ) {
         self.id = id
         self.assignment = assignment
@@ -72,7 +72,7 @@ final class PartitionFetcher: @unchecked Sendable {
         self.buffer = buffer
         self.configuration = configuration
         self.isInGroup = isInGroup
-        self.ended = ended
+        self.onEnd = onEnd
         lastFetchedEpoch = epoch
         lastRecordsAt = core.now
         router = ReadReplicaRouter(configuration)
@@ -128,10 +128,10 @@ final class PartitionFetcher: @unchecked Sendable {
     func tick(now: NIODeadline) {
         guard case .requesting(_, let connection, let since, let replica) = phase else { return }
         if let interval = KeepAlivePolicy.interval(afterIdle: now - lastRecordsAt) {
-            connection.confirmContact(within: .init(interval))
+            connection.pingUnlessSent(within: .init(interval))
         }
         guard let replica else { return }
-        let timeout = KeepAlivePolicy.replicaTimeout(roundTripTime: connection.contactDelay)
+        let timeout = KeepAlivePolicy.replicaTimeout(roundTripTime: connection.roundTripTime)
         if isUnresponsive(connection, since: since, for: timeout, now: now) {
             endPhase()
             fallBackToLeader(from: replica)
@@ -228,7 +228,7 @@ final class PartitionFetcher: @unchecked Sendable {
             let known = core.metadata.partition(
                 self.assignment.partition, of: self.assignment.topic)
             if let known, known.leaderEpoch > self.leader?.epoch ?? .none { return self.advance() }
-            switch core.lastRound.endOffsetDecision(among: core.metadata.brokers.values) {
+            switch core.lastRefresh.endOffsetDecision(among: core.metadata.brokers.values) {
             case .agreed:
                 self.buffer.markEndUnconfirmed()
                 self.finish(nil)

@@ -24,7 +24,7 @@ struct ReadReplicaRouter: Sendable {
     private var nextSelectionAt = NIODeadline.uptimeNanoseconds(0)
     private var excluded: [NodeID: Exclusion] = [:]
     /// The partition's metadata at the last selection.
-    private var known: ClusterMetadata.Partition?
+    private var lastMetadata: ClusterMetadata.Partition?
 
     private static let selectionInterval = TimeAmount.seconds(1)
     private static let rackQueryInterval = Backoff.jittered(
@@ -49,8 +49,8 @@ struct ReadReplicaRouter: Sendable {
         guard !(selector is LeaderSelector), let leader = partition.leader else {
             return .leader(sendsRack: false)
         }
-        if partition != known {
-            known = partition
+        if partition != lastMetadata {
+            lastMetadata = partition
             nextRackQueryAt = now
             nextSelectionAt = now
         }
@@ -89,7 +89,7 @@ struct ReadReplicaRouter: Sendable {
         let last =
             excluded[replica].flatMap { $0.end + Self.exclusionHistory > now ? $0.count : nil } ?? 0
         excluded[replica] = Exclusion(
-            count: last + 1, end: now + .init(Self.exclusionBackoff.pause(after: last + 1)))
+            count: last + 1, end: now + .init(Self.exclusionBackoff.delay(after: last + 1)))
     }
 
     // MARK: Results
@@ -97,7 +97,7 @@ struct ReadReplicaRouter: Sendable {
     /// Stores the leader's preferred read replica, which is `nil` for the leader itself.
     mutating func setPreferredReplica(_ replica: NodeID?, now: NIODeadline) {
         preferredReplica = replica
-        nextRackQueryAt = now + .init(Self.rackQueryInterval.pause(after: 1))
+        nextRackQueryAt = now + .init(Self.rackQueryInterval.delay(after: 1))
         nextSelectionAt = now
     }
 

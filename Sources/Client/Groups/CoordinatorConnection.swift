@@ -199,7 +199,8 @@ final class CoordinatorConnection: @unchecked Sendable {
             request.group = group
             let result: Result<WireFindCoordinatorResponse, MillraceError>
             do throws(MillraceError) {
-                result = .success(try await core.callAny(Self.path("FindCoordinator"), request))
+                result = .success(
+                    try await core.callAnyBroker(Self.path("FindCoordinator"), request))
             } catch {
                 result = .failure(error)
             }
@@ -224,7 +225,7 @@ final class CoordinatorConnection: @unchecked Sendable {
     private func join(_ address: BrokerAddress) {
         endPhase()
         let client = core.connection(to: address, for: .members(session: lease.sessionTimeout))
-        client.confirmContact(every: heartbeatInterval)
+        client.sendPings(every: heartbeatInterval)
         join(by: client)
     }
 
@@ -327,7 +328,7 @@ final class CoordinatorConnection: @unchecked Sendable {
         failures += 1
         let number = generation
         phase = .backingOff(
-            core.eventLoop.scheduleTask(in: .init(Self.backoff.pause(after: failures))) {
+            core.eventLoop.scheduleTask(in: .init(Self.backoff.delay(after: failures))) {
                 // The loop still runs a timer that was cancelled by another timer with the same deadline.
                 guard self.generation == number else { return }
                 // Drop the timer first, because cancelling a fired timer makes the loop search all timers.

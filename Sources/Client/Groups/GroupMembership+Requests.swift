@@ -6,7 +6,7 @@ import NIOCore
 extension GroupMembership {
     /// Commits the valid offsets among `offsets`, and fails `done` if any belong to lost partitions.
     ///
-    /// - Parameter isEverything: Whether the offsets represent all delivered records, so that any lost partition with
+    /// - Parameter commitsAll: Whether the offsets represent all delivered records, so that any lost partition with
     ///   uncommitted records fails the commit.
     func commit(
         _ offsets: [GroupOffset], commitsAll: Bool = false,
@@ -41,7 +41,7 @@ extension GroupMembership {
     ) {
         var finished: [GroupOffset] = []
         if configuration.autoCommitInterval != nil {
-            finished = commits.changed(in: buffer.withProgress { $0.finished(of: names) })
+            finished = commits.changed(in: buffer.withProgress { $0.processedOffsets(of: names) })
         }
         commit(finished) { [core] result in
             if case .failure(let error) = result { core.configuration.onRetry?(error) }

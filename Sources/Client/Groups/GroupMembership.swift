@@ -39,7 +39,7 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
     private var seeks: [TopicPartition: StartPosition] = [:]
     private var isReconciling = false
     private var isUpdateInFlight = false
-    private var expiry: Scheduled<Void>?
+    private var expiryTimer: Scheduled<Void>?
     /// When the coordinator may fence the member for not acknowledging a revocation.
     private var fencedAt: NIODeadline?
     private var timers: [RepeatedTask] = []
@@ -78,10 +78,10 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
         core.observe(self)
         guard case .member = state else { return }
         if let interval = configuration.autoCommitInterval {
-            every(interval) { $0.autoCommit() }
+            scheduleRepeating(interval) { $0.autoCommit() }
         }
         if let limit = configuration.maxPollInterval {
-            every(limit / 4) { $0.checkPollInterval(limit: limit) }
+            scheduleRepeating(limit / 4) { $0.checkPollInterval(limit: limit) }
         }
         coordinator.open()
     }
@@ -93,8 +93,9 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
         commitProcessed { self.isCommitting = false }
     }
 
-    private func every(_ interval: Duration, _ body: @escaping @Sendable (GroupMembership) -> Void)
-    {
+    private func scheduleRepeating(
+        _ interval: Duration, _ body: @escaping @Sendable (GroupMembership) -> Void
+    ) {
         timers.append(
             core.eventLoop.scheduleRepeatedTask(
                 initialDelay: .init(interval), delay: .init(interval)
@@ -146,7 +147,7 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
         core.stopObserving(self)
         coordinator.close()
         fetchers.stop()
-        expiry?.cancel()
+        expiryTimer?.cancel()
         for timer in timers { timer.cancel() }
         timers = []
         for outcome in commits.end(.closed) { outcome.complete() }
@@ -162,21 +163,21 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
     /// - Parameter time: The earliest time at which the coordinator may have sent it. The member is fenced one
     ///   rebalance timeout later, unless it acknowledges the revocations.
     private func assign(
-        _ assigned: [TopicPartition: MemberPartitions.Assigned], since time: NIODeadline
+        _ assigned: [TopicPartition: MemberPartitions.AssignedPartition], since time: NIODeadline
     ) {
         let change = partitions.assign(
             assigned, until: time + .init(configuration.rebalanceTimeout * 2 / 3))
-        if !change.leaving.isEmpty, fencedAt == nil, case .member = state {
+        if !change.revoked.isEmpty, fencedAt == nil, case .member = state {
             fencedAt = time + .init(configuration.rebalanceTimeout * 5 / 6)
         }
-        fetchers.revoke(change.leaving)
+        fetchers.revoke(change.revoked)
         drop(change.lost)
         scheduleExpiry()
     }
 
     private func scheduleExpiry() {
-        expiry?.cancel()
-        expiry = [partitions.nextDeadline, fencedAt].compactMap { $0 }.min().map { deadline in
+        expiryTimer?.cancel()
+        expiryTimer = [partitions.nextDeadline, fencedAt].compactMap { $0 }.min().map { deadline in
             core.eventLoop.scheduleTask(deadline: deadline) { self.expire() }
         }
     }
@@ -205,7 +206,7 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
     }
 
     private func lose(_ names: [TopicPartition]) {
-        let delivered = buffer.withProgress { $0.delivered(of: names) }
+        let delivered = buffer.withProgress { $0.deliveredOffsets(of: names) }
         lostUncommitted.formUnion(commits.changed(in: delivered).map(\.topicPartition))
         fetchers.remove(names)
     }
@@ -235,7 +236,7 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
         switch step {
         case .lose(let names):
             notify(.lost(names)) { self.finishStep() }
-        case .take(let names):
+        case .start(let names):
             notify(.assigned(names)) {
                 self.startFetching(names)
                 self.finishStep()
@@ -257,8 +258,8 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
         }
         commitProcessed(of: names) { [limit] in
             limit?.cancel()
-            let offsets = self.buffer.withProgress { $0.finished(of: names) }
-            self.fetchers.remove(self.partitions.released(names, at: offsets))
+            let offsets = self.buffer.withProgress { $0.processedOffsets(of: names) }
+            self.fetchers.remove(self.partitions.finishReleasing(names, at: offsets))
             self.finishStep()
         }
     }
@@ -278,7 +279,7 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
 
     private func startFetching(_ names: [TopicPartition]) {
         let taken = partitions.finishAssigning(names)
-        commits.setCommitted(taken.compactMap(\.from))
+        commits.setCommitted(taken.compactMap(\.committed))
         var starts: [(assignment: ConsumerAssignment, epoch: LeaderEpoch?)] = []
         for (name, committed) in taken {
             let reset = (configuration.autoOffsetReset ?? .earliest).start
@@ -435,8 +436,8 @@ extension GroupMembership: CoordinatorConnectionDelegate {
 
     private static func partitions(
         in assignment: WireAssignment
-    ) -> [TopicPartition: MemberPartitions.Assigned] {
-        var assigned: [TopicPartition: MemberPartitions.Assigned] = [:]
+    ) -> [TopicPartition: MemberPartitions.AssignedPartition] {
+        var assigned: [TopicPartition: MemberPartitions.AssignedPartition] = [:]
         for partition in assignment.partitions {
             var committed: GroupOffset?
             if partition.hasCommittedOffset {
@@ -448,7 +449,7 @@ extension GroupMembership: CoordinatorConnectionDelegate {
                 }
             }
             assigned[TopicPartition(topic: partition.topic, partition: partition.partition)] =
-                MemberPartitions.Assigned(topicID: partition.topicID, committed: committed)
+                MemberPartitions.AssignedPartition(topicID: partition.topicID, committed: committed)
         }
         return assigned
     }

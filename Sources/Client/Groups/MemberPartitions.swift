@@ -5,7 +5,7 @@ import NIOCore
 /// A partition is *assigning*, then *consuming*, *revoking* while its records in progress are finished, and *releasing*
 /// while its last offset is committed. If it is assigned again meanwhile, it starts over after the release.
 struct MemberPartitions {
-    struct Assigned: Equatable {
+    struct AssignedPartition: Equatable {
         var topicID: String
         /// The committed offset, if any.
         var committed: GroupOffset?
@@ -15,7 +15,7 @@ struct MemberPartitions {
         /// Notify the application that these partitions were lost.
         case lose([TopicPartition])
         /// Start consuming these partitions.
-        case take([TopicPartition])
+        case start([TopicPartition])
         /// Commit the processed records of these partitions and release them.
         case release([TopicPartition])
     }
@@ -42,20 +42,22 @@ struct MemberPartitions {
         var isRevoking: Bool { if case .revoking = stage { true } else { false } }
     }
 
-    private var assigned: [TopicPartition: Assigned] = [:]
-    private var held: [TopicPartition: OwnedPartition] = [:]
+    private var assigned: [TopicPartition: AssignedPartition] = [:]
+    private var localPartitions: [TopicPartition: OwnedPartition] = [:]
     /// The lost partitions of which the application has not been notified yet.
     private var lost: [TopicPartition] = []
     /// Whether released partitions have yet to be reported to the coordinator.
     var needsAcknowledgement = false
 
-    var isEmpty: Bool { held.isEmpty && lost.isEmpty }
+    var isEmpty: Bool { localPartitions.isEmpty && lost.isEmpty }
 
     /// The partitions to report as owned, by topic.
     ///
     /// This includes assigned partitions that are not started yet, which the coordinator would otherwise reassign.
     var owned: [(topic: String, topicID: String, partitions: [Int32])] {
-        let ids = assigned.mapValues(\.topicID).merging(held.mapValues(\.topicID)) { _, id in id }
+        let ids = assigned.mapValues(\.topicID).merging(localPartitions.mapValues(\.topicID)) {
+            _, id in id
+        }
         return Dictionary(grouping: ids.keys) { $0.topic }.sorted { $0.key < $1.key }
             .compactMap { topic, names in
                 guard let first = names.first, let id = ids[first] else { return nil }
@@ -64,32 +66,32 @@ struct MemberPartitions {
     }
 
     /// When `expire` is due.
-    var nextDeadline: NIODeadline? { held.values.compactMap(\.stage.deadline).min() }
+    var nextDeadline: NIODeadline? { localPartitions.values.compactMap(\.stage.deadline).min() }
 
     /// Applies an assignment and returns the partitions whose delivery must stop.
     ///
     /// - Parameter deadline: The time by which revoked partitions must be released.
     mutating func assign(
-        _ partitions: [TopicPartition: Assigned], until deadline: NIODeadline
-    ) -> (leaving: [TopicPartition], lost: [TopicPartition]) {
+        _ partitions: [TopicPartition: AssignedPartition], until deadline: NIODeadline
+    ) -> (revoked: [TopicPartition], lost: [TopicPartition]) {
         // A partition that was never started is released implicitly, but the coordinator must still be informed.
-        if assigned.keys.contains(where: { held[$0] == nil && partitions[$0] == nil }) {
+        if assigned.keys.contains(where: { localPartitions[$0] == nil && partitions[$0] == nil }) {
             needsAcknowledgement = true
         }
         assigned = partitions
-        var leaving: [TopicPartition] = []
+        var revoked: [TopicPartition] = []
         var replaced: [TopicPartition] = []
-        for (name, partition) in held {
+        for (name, partition) in localPartitions {
             if let new = partitions[name] {
                 // The topic was deleted and recreated under the same name.
                 if new.topicID != partition.topicID { replaced.append(name) }
             } else if partition.stage.deadline == nil {
-                held[name]?.stage = .revoking(until: deadline)
-                leaving.append(name)
+                localPartitions[name]?.stage = .revoking(until: deadline)
+                revoked.append(name)
             }
         }
         lose(replaced)
-        return (leaving.sorted(), replaced.sorted())
+        return (revoked.sorted(), replaced.sorted())
     }
 
     /// Returns the next step, which must be completed before the next call.
@@ -100,21 +102,21 @@ struct MemberPartitions {
             defer { lost = [] }
             return .lose(lost.sorted())
         }
-        let new = assigned.filter { held[$0.key] == nil }
+        let new = assigned.filter { localPartitions[$0.key] == nil }
         if !new.isEmpty {
             for (name, assigned) in new {
-                held[name] = OwnedPartition(topicID: assigned.topicID, stage: .assigning)
+                localPartitions[name] = OwnedPartition(topicID: assigned.topicID, stage: .assigning)
             }
-            return .take(new.keys.sorted())
+            return .start(new.keys.sorted())
         }
-        let leaving = held.filter { $0.value.isRevoking }
-        guard !leaving.isEmpty else { return nil }
+        let revoked = localPartitions.filter { $0.value.isRevoking }
+        guard !revoked.isEmpty else { return nil }
         let busyPartitions = busy()
-        let done = leaving.keys.filter { !busyPartitions.contains($0) }.sorted()
+        let done = revoked.keys.filter { !busyPartitions.contains($0) }.sorted()
         guard !done.isEmpty else { return nil }
         for name in done {
-            if let deadline = held[name]?.stage.deadline {
-                held[name]?.stage = .releasing(until: deadline)
+            if let deadline = localPartitions[name]?.stage.deadline {
+                localPartitions[name]?.stage = .releasing(until: deadline)
             }
         }
         return .release(done)
@@ -122,36 +124,38 @@ struct MemberPartitions {
 
     /// Starts consuming those of `names` that are still assigned, and returns their committed offsets.
     mutating func finishAssigning(_ names: [TopicPartition]) -> [(
-        name: TopicPartition, from: GroupOffset?
+        name: TopicPartition, committed: GroupOffset?
     )] {
         names.compactMap { name in
-            guard held[name]?.stage == .assigning, let assigned = assigned[name] else { return nil }
-            held[name]?.stage = .consuming
+            guard localPartitions[name]?.stage == .assigning, let assigned = assigned[name] else {
+                return nil
+            }
+            localPartitions[name]?.stage = .consuming
             return (name, assigned.committed)
         }
     }
 
     /// Returns whether the partition is assigned but not yet being consumed.
-    func isAssigning(_ name: TopicPartition) -> Bool { held[name]?.stage == .assigning }
+    func isAssigning(_ name: TopicPartition) -> Bool { localPartitions[name]?.stage == .assigning }
 
     /// Returns the committed offset of a partition that is assigned but not yet being consumed.
     func pendingStartOffset(of name: TopicPartition) -> Int64? {
-        if let stage = held[name]?.stage, stage != .assigning { return nil }
+        if let stage = localPartitions[name]?.stage, stage != .assigning { return nil }
         return assigned[name]?.committed?.offset
     }
 
     /// Completes the release of partitions and returns them, except for those that had already expired.
     ///
     /// - Parameter offsets: Their processed positions, in case they have been assigned again.
-    mutating func released(
+    mutating func finishReleasing(
         _ names: [TopicPartition], at offsets: [GroupOffset]
     ) -> [TopicPartition] {
         for offset in offsets where assigned[offset.topicPartition] != nil {
             assigned[offset.topicPartition]?.committed = offset
         }
         return names.filter { name in
-            guard case .releasing = held[name]?.stage else { return false }
-            held[name] = nil
+            guard case .releasing = localPartitions[name]?.stage else { return false }
+            localPartitions[name] = nil
             needsAcknowledgement = true
             return true
         }
@@ -159,14 +163,15 @@ struct MemberPartitions {
 
     /// Marks the partitions that were not released in time as lost, and returns them.
     mutating func expire(now: NIODeadline) -> [TopicPartition] {
-        let late = held.filter { $0.value.stage.deadline.map { $0 <= now } ?? false }.keys.sorted()
+        let late = localPartitions.filter { $0.value.stage.deadline.map { $0 <= now } ?? false }
+            .keys.sorted()
         lose(late)
         return late
     }
 
     /// Marks all partitions as lost, and returns them.
     mutating func loseAll() -> [TopicPartition] {
-        let names = held.keys.sorted()
+        let names = localPartitions.keys.sorted()
         assigned = [:]
         lose(names)
         needsAcknowledgement = false
@@ -174,7 +179,7 @@ struct MemberPartitions {
     }
 
     private mutating func lose(_ names: [TopicPartition]) {
-        for name in names { held[name] = nil }
+        for name in names { localPartitions[name] = nil }
         lost += names
         if !names.isEmpty { needsAcknowledgement = true }
     }

@@ -184,7 +184,7 @@ extension ClientCore {
         _ method: String, _ request: some Message & Sendable, waiting wait: Duration = .zero,
         timeout: Duration? = nil
     ) async throws(MillraceError) -> Response {
-        try await callAny(
+        try await callAnyBroker(
             MethodPath.queues + method, request,
             timeout: timeout ?? configuration.metadataTimeout + wait,
             attemptTimeout: wait + .seconds(5))

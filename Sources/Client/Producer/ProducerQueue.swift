@@ -21,7 +21,7 @@ final class ProducerQueue: Sendable {
         var accumulator: RecordAccumulator
         var isStopped = false
         /// Whether a wakeup of the sender is pending.
-        var isWoken = false
+        var isWakeupPending = false
         var spaceWaiters: [Int: Waiter] = [:]
         var lastSpaceWaiter = 0
         var flushWaiters: [(flush: Int, waiter: Waiter)] = []
@@ -72,8 +72,8 @@ final class ProducerQueue: Sendable {
                 timestamp: timestamp, completion: completion, now: { eventLoop.now })
             switch appended {
             case .accepted(let wake):
-                guard wake, !state.isWoken else { return .accepted(wake: false) }
-                state.isWoken = true
+                guard wake, !state.isWakeupPending else { return .accepted(wake: false) }
+                state.isWakeupPending = true
                 return .accepted(wake: true)
             case .bufferFull:
                 return .bufferFull
@@ -81,7 +81,7 @@ final class ProducerQueue: Sendable {
                 return .unknownTopic
             case .unknownPartition(let count):
                 return .failed(
-                    ClientCore.noPartition(partition ?? 0, of: topic, count: count))
+                    ClientCore.unknownPartition(partition ?? 0, of: topic, count: count))
             }
         }
     }
@@ -116,7 +116,7 @@ final class ProducerQueue: Sendable {
         var id: Int?
         await Waiter.value(whenCancelled: ()) { waiter in
             id = state.withLock { state -> Int? in
-                if state.isStopped || state.accumulator.takeFreeSpace() { return nil }
+                if state.isStopped || state.accumulator.shouldWakeSpaceWaiters() { return nil }
                 state.lastSpaceWaiter += 1
                 state.spaceWaiters[state.lastSpaceWaiter] = waiter
                 return state.lastSpaceWaiter
@@ -167,7 +167,7 @@ final class ProducerQueue: Sendable {
         next: NIODeadline?
     ) {
         state.withLock { state in
-            state.isWoken = false
+            state.isWakeupPending = false
             let next = state.accumulator.endLingering(now: now)
             var work: [(RecordAccumulator.QueueID, String, [RecordAccumulator.Batch])] = []
             while let (queueID, batches) = state.accumulator.takeReady(now: now) {
@@ -182,7 +182,7 @@ final class ProducerQueue: Sendable {
             state.accumulator.release(
                 bytes: batch.accountedBytes, generation: batch.generation, of: queueID)
             var waiters: [Waiter] = []
-            if !state.spaceWaiters.isEmpty, state.accumulator.takeFreeSpace() {
+            if !state.spaceWaiters.isEmpty, state.accumulator.shouldWakeSpaceWaiters() {
                 waiters = Array(state.spaceWaiters.values)
                 state.spaceWaiters = [:]
             }

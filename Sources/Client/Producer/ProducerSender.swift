@@ -108,7 +108,7 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
             let result: Result<WireInitProducerIdResponse, MillraceError>
             do throws(MillraceError) {
                 result = .success(
-                    try await core.callAny(
+                    try await core.callAnyBroker(
                         MethodPath.initProducerID, WireInitProducerIdRequest(),
                         timeout: timeout, attemptTimeout: .seconds(1)))
             } catch {
@@ -298,7 +298,7 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
             return completeBatches(state)
         }
         let mustRefresh = FailureKind(error) == .wrongServer
-        let delay = TimeAmount(core.backoff.pause(after: count))
+        let delay = TimeAmount(core.backoff.delay(after: count))
         let phase = state.generation + 1
         state.begin(
             .waiting(

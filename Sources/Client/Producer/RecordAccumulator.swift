@@ -118,12 +118,12 @@ struct RecordAccumulator {
     /// The lingering batches, in deadline order.
     private var lingering: Deque<(until: NIODeadline, queueID: QueueID)> = []
     private(set) var usedBytes = 0
-    /// The size of the largest record that was rejected for lack of space since `takeFreeSpace` last returned true.
+    /// The size of the largest record rejected for lack of space since `shouldWakeSpaceWaiters` last returned true.
     private var refusedBytes = 0
     private var generation = 0
     /// The number of unfinished batches per generation.
-    private var unfinished: [Int: Int] = [:]
-    private var flushes = 0
+    private var incompleteBatchCounts: [Int: Int] = [:]
+    private var flushesInProgress = 0
 
     init(limits: Limits) {
         self.limits = limits
@@ -264,7 +264,7 @@ struct RecordAccumulator {
     private mutating func open(_ queueID: QueueID, now: NIODeadline) -> Bool {
         let batch = Batch(createdAt: now, generation: generation)
         topics[queueID.topic].queues[Int(queueID.partition)].open = batch
-        unfinished[generation, default: 0] += 1
+        incompleteBatchCounts[generation, default: 0] += 1
         guard limits.linger > .zero else { return false }
         lingering.append((now + limits.linger, queueID))
         return lingering.count == 1
@@ -284,7 +284,7 @@ struct RecordAccumulator {
     /// Returns whether senders that are blocked on a full buffer should retry.
     ///
     /// A quarter of the buffer must be free, so that not every batch wakes them, and the rejected record must fit.
-    mutating func takeFreeSpace() -> Bool {
+    mutating func shouldWakeSpaceWaiters() -> Bool {
         guard
             usedBytes == 0
                 || usedBytes <= limits.bufferBytes / 4 * 3
@@ -317,7 +317,7 @@ struct RecordAccumulator {
         else {
             return false
         }
-        return limits.linger == .zero || flushes > 0 || createdAt + limits.linger <= now
+        return limits.linger == .zero || flushesInProgress > 0 || createdAt + limits.linger <= now
     }
 
     /// Removes the next ready partition and the batches for one request.
@@ -362,8 +362,8 @@ struct RecordAccumulator {
     mutating func release(bytes: Int, generation: Int, of queueID: QueueID) {
         usedBytes -= bytes
         topics[queueID.topic].queues[Int(queueID.partition)].bytes -= bytes
-        let left = unfinished[generation, default: 1] - 1
-        unfinished[generation] = left == 0 ? nil : left
+        let left = incompleteBatchCounts[generation, default: 1] - 1
+        incompleteBatchCounts[generation] = left == 0 ? nil : left
     }
 
     /// Sets what the partition may send, and returns whether it became ready.
@@ -394,7 +394,7 @@ struct RecordAccumulator {
     mutating func beginFlush(now: NIODeadline) -> Int {
         let flush = generation
         generation += 1
-        flushes += 1
+        flushesInProgress += 1
         for topic in topics.indices {
             for partition in topics[topic].queues.indices {
                 _ = markReady(QueueID(topic: topic, partition: Int32(partition)), now: now)
@@ -405,10 +405,10 @@ struct RecordAccumulator {
 
     /// Returns whether every record appended before `beginFlush` is acknowledged or has failed.
     func isFlushed(_ flush: Int) -> Bool {
-        unfinished.keys.allSatisfy { $0 > flush }
+        incompleteBatchCounts.keys.allSatisfy { $0 > flush }
     }
 
     mutating func endFlush() {
-        flushes -= 1
+        flushesInProgress -= 1
     }
 }

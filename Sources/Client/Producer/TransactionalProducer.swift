@@ -211,7 +211,7 @@ extension ClientCore {
     func callTransactions<Response: Message & Sendable>(
         _ method: String, _ request: some Message & Sendable, timeout: Duration? = nil
     ) async throws(MillraceError) -> Response {
-        try await callAny(
+        try await callAnyBroker(
             MethodPath.transactions + method, request, timeout: timeout,
             attemptTimeout: .seconds(6))
     }

@@ -35,7 +35,7 @@ struct ClusterBalance {
         return "\(text(value)) (\(skew < 0 ? "-" : "+")\(percent)%)"
     }
 
-    private func diskUse(of broker: BrokerLoadDescription) -> Double? {
+    private func diskUsage(of broker: BrokerLoadDescription) -> Double? {
         guard let measured = broker.metrics, measured.diskTotalBytes > 0 else { return nil }
         return 1 - Double(measured.diskFreeBytes) / Double(measured.diskTotalBytes)
     }
@@ -49,7 +49,7 @@ struct ClusterBalance {
                 cell(Self.replicas, of: broker), cell(Self.bytes, of: broker, byteText),
                 cell(Self.bytesIn, of: broker, byteText), cell(Self.bytesOut, of: broker, byteText),
                 cell(Self.requests, of: broker),
-                diskUse(of: broker).map(percentText) ?? "-")
+                diskUsage(of: broker).map(percentText) ?? "-")
         }
         printResult(
             output,

@@ -35,25 +35,25 @@ struct ClusterHealthCommand: AsyncParsableCommand {
                     isHealthy: false)
             case .response((let cluster, let quorum)):
                 let down = cluster.nodes.filter { $0.role == .broker && $0.isFenced == true }
-                var facts = HealthSummary.ClusterState()
-                facts.controllers = cluster.nodes.count { $0.role == .controller }
-                facts.unreachableVoters = quorum.unreachableVoters.map(\.id).sorted()
-                facts.brokers = cluster.nodes.count { $0.role == .broker }
-                facts.fencedBrokers = down.map(\.id)
-                facts.fencedHaveReplicas = down.contains { $0.replicas ?? 0 > 0 }
-                facts.hasActiveBroker = down.count < facts.brokers
+                var state = HealthSummary.ClusterState()
+                state.controllers = cluster.nodes.count { $0.role == .controller }
+                state.unreachableVoters = quorum.unreachableVoters.map(\.id).sorted()
+                state.brokers = cluster.nodes.count { $0.role == .broker }
+                state.fencedBrokers = down.map(\.id)
+                state.fencedHaveReplicas = down.contains { $0.replicas ?? 0 > 0 }
+                state.hasActiveBroker = down.count < state.brokers
                 // Only brokers list topics.
-                let topics = facts.hasActiveBroker ? try await admin.listTopics() : []
-                facts.partitions = topics.reduce(0) { $0 + $1.partitions.count }
-                facts.unhealthyPartitions = try await admin.underReplicatedPartitions(of: topics)
+                let topics = state.hasActiveBroker ? try await admin.listTopics() : []
+                state.partitions = topics.reduce(0) { $0 + $1.partitions.count }
+                state.unhealthyPartitions = try await admin.underReplicatedPartitions(of: topics)
                     .map {
                         HealthSummary.UnhealthyPartition(
                             topic: $0.topic, partition: $0.description.partition,
                             isOffline: $0.isOffline, isUnderMinISR: $0.isUnderMinISR)
                     }
-                facts.problems = try await Self.problems(
-                    of: cluster.nodes, except: facts.fencedBrokers + facts.unreachableVoters, admin)
-                return HealthSummary(facts, listsProblems: true)
+                state.problems = try await Self.problems(
+                    of: cluster.nodes, except: state.fencedBrokers + state.unreachableVoters, admin)
+                return HealthSummary(state, listsProblems: true)
             }
         }
         let others = health.problems.filter { !health.message.contains($0) }

@@ -7,12 +7,12 @@ struct LeaderlessQuorumReport {
     let clusterStatus: ClusterStatus
 
     /// The voters that are down.
-    private var missing: [NodeReport.Voter] {
+    private var offlineVoters: [NodeReport.Voter] {
         let live = Set(clusterStatus.liveVoters.map(\.id))
         return clusterStatus.voters.filter { !live.contains($0.id) }
     }
 
-    private var count: String {
+    private var liveVotersText: String {
         "\(clusterStatus.liveVoters.count) of \(clusterStatus.voters.count) voters"
     }
 
@@ -24,16 +24,16 @@ struct LeaderlessQuorumReport {
         }
         guard !clusterStatus.canElectLeader else {
             return
-                "no active controller, although \(count) are up, which is a majority; check their logs"
+                "no active controller, although \(liveVotersText) are up, which is a majority; check their logs"
         }
         let needed = clusterStatus.majority - clusterStatus.liveVoters.count
         let what =
-            needed < missing.count
+            needed < offlineVoters.count
             ? "\(needed) of these controllers"
-            : missing.count == 1 ? "this controller" : "these controllers"
-        let names = missing.map { "\($0.id) at \($0.address)" }.joined(separator: ", ")
+            : offlineVoters.count == 1 ? "this controller" : "these controllers"
+        let names = offlineVoters.map { "\($0.id) at \($0.address)" }.joined(separator: ", ")
         return
-            "no active controller: \(count) are up, and \(clusterStatus.majority) are needed; start \(what): "
+            "no active controller: \(liveVotersText) are up, and \(clusterStatus.majority) are needed; start \(what): "
             + names
     }
 
@@ -43,7 +43,7 @@ struct LeaderlessQuorumReport {
             "Brokers keep serving the partitions they lead. Without an active controller, leaders can't fail over,"
                 + " brokers can't join, and topics and configs can't be changed."
         ]
-        let stopped = missing.filter { !clusterStatus.hasDifferentDirectory($0) }
+        let stopped = offlineVoters.filter { !clusterStatus.hasDifferentDirectory($0) }
         if !stopped.isEmpty {
             lines.append(
                 "Start the missing controllers on their original disks: millrace controller --config FILE."
@@ -139,7 +139,7 @@ struct LeaderlessQuorumReport {
                 "Cluster id:       \(best?.clusterID ?? "unknown")",
                 "Leader id:        none",
                 "Last leader:      \(lastLeader)",
-                "Voters up:        \(count), and \(clusterStatus.majority) are needed to elect a leader",
+                "Voters up:        \(liveVotersText), and \(clusterStatus.majority) are needed to elect a leader",
                 "",
             ] + voterTable + [""] + advice)
     }

@@ -151,13 +151,13 @@ struct QuorumView {
                 replica.logEndOffset.map { "\($0)" } ?? "-", replica.lag.map { "\($0)" } ?? "-",
                 isLeader
                     ? "" : replica.lastFetchTimestamp.map { TimeFormat.age(now - $0) } ?? "never",
-                Self.bar(isLeader ? 0 : replica.lag))
+                Self.lagBar(isLeader ? 0 : replica.lag))
         }
         return table.lines
     }
 
     /// Returns a logarithmic bar: one cell for a lag of 1, and one more for each doubling.
-    static func bar(_ lag: Int64?) -> String {
+    static func lagBar(_ lag: Int64?) -> String {
         guard let lag else { return "no contact" }
         guard lag > 0 else { return "·" }
         return String(repeating: "█", count: Int64.bitWidth - lag.leadingZeroBitCount)

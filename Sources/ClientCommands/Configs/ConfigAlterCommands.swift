@@ -96,7 +96,7 @@ struct ConfigAlterCommand: AsyncParsableCommand {
             for text in subtract {
                 changes.append(try .parse(text, option: "--subtract") { .subtract($0) })
             }
-            try ConfigAlteration.check(changes)
+            try ConfigAlteration.rejectDuplicateKeys(changes)
             return changes
         }
     }

@@ -78,7 +78,7 @@ extension ConfigAlteration {
     }
 
     /// Rejects changes that name a key twice, which would be ambiguous.
-    static func check(_ changes: [ConfigAlteration]) throws(ValidationError) {
+    static func rejectDuplicateKeys(_ changes: [ConfigAlteration]) throws(ValidationError) {
         var seen: Set<String> = []
         for change in changes {
             let isList: Bool

@@ -128,7 +128,8 @@ struct PartitionReassignCommand: AsyncParsableCommand {
             if unpin { return try await unpinPartitions(admin) }
             var plan = try await makePlan(admin)
             if !dryRunOptions.dryRun {
-                try PartitionError.throwIfAny(try await admin.reassignPartitions(plan.unchanged))
+                try PartitionError.throwIfAny(
+                    try await admin.reassignPartitions(plan.pinOnlyRequests))
             }
             guard !plan.moves.isEmpty else {
                 return printResult(
@@ -145,10 +146,10 @@ struct PartitionReassignCommand: AsyncParsableCommand {
                 plan = try await makePlan(admin)
             }
             guard let throttle else { return try await execute(plan, admin) }
-            let before = try await ReplicationThrottleConfig(by: admin)
+            let previousThrottle = try await ReplicationThrottleConfig(by: admin)
             try await ReplicationThrottleConfig.set(throttle.bytes, by: admin)
             do {
-                try await execute(plan, admin, insteadOf: before)
+                try await execute(plan, admin, restoring: previousThrottle)
             } catch {
                 // The reassignment may have started despite the error, so report the throttle that remains set.
                 let lines = (try? await ReplicationThrottleConfig(by: admin))?.lines ?? []
@@ -158,9 +159,10 @@ struct PartitionReassignCommand: AsyncParsableCommand {
         }
     }
 
-    /// - Parameter before: The throttle to restore afterwards, if `throttle` replaced it.
+    /// - Parameter previousThrottle: The throttle to restore afterwards, if `throttle` replaced it.
     private func execute(
-        _ plan: ReassignmentPlan, _ admin: Admin, insteadOf before: ReplicationThrottleConfig? = nil
+        _ plan: ReassignmentPlan, _ admin: Admin,
+        restoring previousThrottle: ReplicationThrottleConfig? = nil
     ) async throws {
         let rejections = try await admin.reassignPartitions(
             plan.requests, pin: to != nil || self.plan != nil)
@@ -169,7 +171,7 @@ struct PartitionReassignCommand: AsyncParsableCommand {
         let isDone = noWait || started.isEmpty ? false : try await wait(for: started, admin)
         let isInProgress = !isDone && !started.isEmpty
         if let throttle, !isInProgress {
-            try await before?.restore(insteadOf: throttle.bytes, by: admin)
+            try await previousThrottle?.restore(ifStillSetTo: throttle.bytes, by: admin)
         }
         let limit = isInProgress ? try await ReplicationThrottleConfig(by: admin) : nil
         report(plan, rejections, isDone: isDone, limit)
@@ -278,7 +280,7 @@ struct PartitionReassignCommand: AsyncParsableCommand {
         var progress = try await ReassignmentProgress(by: admin, where: isSelected)
         var rate = ReassignmentRateEstimator()
         rate.record(progress, at: SystemClock.now)
-        if progress.remaining > 0 {
+        if progress.remainingBytes > 0 {
             // Estimating the rate needs a second sample.
             try await Task.sleep(for: .seconds(2))
             progress = try await ReassignmentProgress(by: admin, where: isSelected)
@@ -288,7 +290,7 @@ struct PartitionReassignCommand: AsyncParsableCommand {
         printResult(
             output.output,
             json: .object([
-                ("partitions", progress.json), ("remaining", JSONValue(progress.remaining)),
+                ("partitions", progress.json), ("remaining", JSONValue(progress.remainingBytes)),
                 ("bytesPerSecond", JSONValue(rate.bytesPerSecond)),
                 ("secondsLeft", JSONValue(rate.timeLeft.map { $0.milliseconds / 1_000 })),
                 ("throttle", JSONValue(limit.bytesPerSecond)),

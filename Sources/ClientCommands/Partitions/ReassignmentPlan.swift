@@ -10,7 +10,7 @@ struct ReassignmentPlan {
 
     let moves: [Move]
     /// Explicit assignments that move nothing, and only pin their partitions.
-    var unchanged: [Millrace.PartitionReassignment] = []
+    var pinOnlyRequests: [Millrace.PartitionReassignment] = []
 
     /// The total bytes that the new replicas must copy.
     var bytes: Int64 { moves.reduce(0) { $0 + $1.bytes * Int64($1.added.count) } }
@@ -129,7 +129,7 @@ struct ClusterPlacement {
         }
     }
 
-    private var candidates: [ReassignmentPlanner.Broker] {
+    private var plannerBrokers: [ReassignmentPlanner.Broker] {
         brokers.map { broker in
             ReassignmentPlanner.Broker(
                 id: NodeID(broker.id), rack: broker.rack,
@@ -138,7 +138,7 @@ struct ClusterPlacement {
     }
 
     private var planner: ReassignmentPlanner {
-        ReassignmentPlanner(brokers: candidates, partitions: partitions)
+        ReassignmentPlanner(brokers: plannerBrokers, partitions: partitions)
     }
 
     /// Returns the plan for explicit assignments.
@@ -150,7 +150,7 @@ struct ClusterPlacement {
             known[.init(topic: partition.topic, partition: partition.number)] = partition
         }
         var moves: [ReassignmentPlan.Move] = []
-        var unchanged: [Millrace.PartitionReassignment] = []
+        var pinOnlyRequests: [Millrace.PartitionReassignment] = []
         for request in requests {
             let name = Millrace.TopicPartition(topic: request.topic, partition: request.partition)
             guard let partition = known[name] else {
@@ -158,7 +158,7 @@ struct ClusterPlacement {
             }
             let replicas = request.replicas.map { NodeID($0) }
             guard replicas != partition.replicas else {
-                unchanged.append(request)
+                pinOnlyRequests.append(request)
                 continue
             }
             moves.append(
@@ -166,7 +166,7 @@ struct ClusterPlacement {
                     topic: request.topic, partition: request.partition, from: partition.replicas,
                     to: replicas, bytes: partition.load.size))
         }
-        return ReassignmentPlan(moves: moves, unchanged: unchanged)
+        return ReassignmentPlan(moves: moves, pinOnlyRequests: pinOnlyRequests)
     }
 
     /// Computes a plan that drains brokers, changes the replication factor or, if neither is given, rebalances.
@@ -190,7 +190,7 @@ struct ClusterPlacement {
                 moves = try planner.setReplicationFactor(
                     replicationFactor, of: names.isEmpty ? known : Set(names))
             } else {
-                moves = Balancer(brokers: candidates, partitions: partitions).plan(.none).moves
+                moves = Balancer(brokers: plannerBrokers, partitions: partitions).plan(.none).moves
             }
         } catch {
             throw CommandFailure(error.message)

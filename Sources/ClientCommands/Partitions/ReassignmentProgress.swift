@@ -7,16 +7,16 @@ struct ReassignmentProgress {
     struct Partition {
         var name: Millrace.TopicPartition
         var description: PartitionDescription
-        /// The bytes copied so far, out of `total`.
-        var copied: Int64
-        var total: Int64
+        /// The bytes copied so far, out of `totalBytes`.
+        var copiedBytes: Int64
+        var totalBytes: Int64
 
         /// The offline target replicas, which block the reassignment.
         var offlineTargets: [Int32] {
             description.targetReplicas.filter { description.offlineReplicas.contains($0) }
         }
 
-        var removed: [Int32] {
+        var removingReplicas: [Int32] {
             description.replicas.filter { !description.targetReplicas.contains($0) }
         }
     }
@@ -27,10 +27,10 @@ struct ReassignmentProgress {
     private(set) var stableReplicas: [Millrace.TopicPartition: [Int32]] = [:]
 
     /// The bytes left to copy.
-    var remaining: Int64 { max(0, total - copied) }
+    var remainingBytes: Int64 { max(0, totalBytes - copiedBytes) }
 
-    var copied: Int64 { partitions.reduce(0) { $0 + $1.copied } }
-    var total: Int64 { partitions.reduce(0) { $0 + $1.total } }
+    var copiedBytes: Int64 { partitions.reduce(0) { $0 + $1.copiedBytes } }
+    var totalBytes: Int64 { partitions.reduce(0) { $0 + $1.totalBytes } }
 
     /// - Parameter isSelected: Selects the partitions to include.
     init(
@@ -62,8 +62,8 @@ struct ReassignmentProgress {
             let adding = description.addingReplicas
             return Partition(
                 name: name, description: description,
-                copied: adding.reduce(0) { $0 + min(fullSize, logs[$1] ?? 0) },
-                total: fullSize * Int64(adding.count))
+                copiedBytes: adding.reduce(0) { $0 + min(fullSize, logs[$1] ?? 0) },
+                totalBytes: fullSize * Int64(adding.count))
         }
     }
 
@@ -74,8 +74,8 @@ struct ReassignmentProgress {
             table.add(
                 "\(partition.name)", idList(partition.description.replicas),
                 idList(partition.description.isr), idList(partition.description.addingReplicas),
-                idList(partition.removed),
-                "\(byteText(partition.copied)) of \(byteText(partition.total))",
+                idList(partition.removingReplicas),
+                "\(byteText(partition.copiedBytes)) of \(byteText(partition.totalBytes))",
                 waits.isEmpty ? "" : "waiting for broker \(waits)")
         }
         return table.lines
@@ -91,8 +91,9 @@ struct ReassignmentProgress {
                     ("isr", JSONValue(partition.description.isr)),
                     ("target", JSONValue(partition.description.targetReplicas)),
                     ("adding", JSONValue(partition.description.addingReplicas)),
-                    ("removing", JSONValue(partition.removed)),
-                    ("copied", JSONValue(partition.copied)), ("total", JSONValue(partition.total)),
+                    ("removing", JSONValue(partition.removingReplicas)),
+                    ("copied", JSONValue(partition.copiedBytes)),
+                    ("total", JSONValue(partition.totalBytes)),
                     ("waitingFor", JSONValue(partition.offlineTargets)),
                 ])
             })

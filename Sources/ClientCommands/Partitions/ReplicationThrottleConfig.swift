@@ -3,7 +3,7 @@ import Millrace
 
 /// The cluster-wide replication throttle, which limits how fast each broker copies reassigned replicas.
 struct ReplicationThrottleConfig {
-    private static let names = [
+    private static let configNames = [
         "follower.replication.throttled.rate", "leader.replication.throttled.rate",
     ]
 
@@ -12,7 +12,7 @@ struct ReplicationThrottleConfig {
 
     init(by admin: Admin) async throws(MillraceError) {
         var values: [String: String] = [:]
-        for entry in try await admin.describeConfigs(of: .cluster, names: Self.names)
+        for entry in try await admin.describeConfigs(of: .cluster, names: Self.configNames)
         where entry.source == .cluster {
             values[entry.name] = entry.value
         }
@@ -24,13 +24,14 @@ struct ReplicationThrottleConfig {
 
     static func set(_ bytesPerSecond: Int64, by admin: Admin) async throws(MillraceError) {
         try await admin.alterConfigs(
-            of: .cluster, names.map { ConfigAlteration($0, .set("\(bytesPerSecond)")) })
+            of: .cluster, configNames.map { ConfigAlteration($0, .set("\(bytesPerSecond)")) })
     }
 
     /// Restores these values for each config that is still set to `bytesPerSecond`.
-    func restore(insteadOf bytesPerSecond: Int64, by admin: Admin) async throws(MillraceError) {
+    func restore(ifStillSetTo bytesPerSecond: Int64, by admin: Admin) async throws(MillraceError) {
         let current = try await ReplicationThrottleConfig(by: admin)
-        let changes = Self.names.filter { current.values[$0] == "\(bytesPerSecond)" }.map { name in
+        let changes = Self.configNames.filter { current.values[$0] == "\(bytesPerSecond)" }.map {
+            name in
             ConfigAlteration(name, values[name].map { .set($0) } ?? .delete)
         }
         if !changes.isEmpty { try await admin.alterConfigs(of: .cluster, changes) }
@@ -42,8 +43,8 @@ struct ReplicationThrottleConfig {
         let alter = "  millrace config alter --cluster"
         return [
             "Replication is throttled to \(byteText(bytesPerSecond))/s per broker. To change or remove the throttle:",
-            alter + Self.names.map { " --set \($0)=BYTES" }.joined(),
-            alter + Self.names.map { " --delete \($0)" }.joined(),
+            alter + Self.configNames.map { " --set \($0)=BYTES" }.joined(),
+            alter + Self.configNames.map { " --delete \($0)" }.joined(),
         ]
     }
 }

@@ -217,7 +217,7 @@ package struct ConsumeCommand: AsyncParsableCommand {
                 )
                 for next in acquired { try writer.write(next.record, to: &sink) }
                 try sink.flush()
-                if sink.isBroken || acquired.isEmpty && exitAtEnd { break }
+                if sink.isPipeClosed || acquired.isEmpty && exitAtEnd { break }
                 if !acquired.isEmpty {
                     try await shareConsumer.acknowledge(acquired.map { ($0, .accept) })
                 }
@@ -237,7 +237,7 @@ package struct ConsumeCommand: AsyncParsableCommand {
         var last: ConsumedRecord?
         for try await records in consumer {
             try records.forEach { record in
-                guard remaining > 0, !sink.isBroken, header.allSatisfy({ $0.matches(record) })
+                guard remaining > 0, !sink.isPipeClosed, header.allSatisfy({ $0.matches(record) })
                 else { return }
                 remaining -= 1
                 if remaining == 0 { last = record }
@@ -245,7 +245,7 @@ package struct ConsumeCommand: AsyncParsableCommand {
             }
             // Flush after every fetch, so that records of a slow topic appear immediately.
             try sink.flush()
-            if sink.isBroken { break }
+            if sink.isPipeClosed { break }
             if remaining == 0 {
                 // Only part of the last fetch was written, so commit only that part.
                 if group != nil, let last { try await consumer.commit([last.commitOffset]) }

@@ -106,10 +106,10 @@ package struct ProduceCommand: AsyncParsableCommand {
 
     func run() async throws {
         let progress = ProduceProgress(batches.acks.acks, unit: file.isEmpty ? "line" : "file")
-        InterruptHandler.install { progress.report() }
+        InterruptHandler.install { progress.printSummary() }
         let notice = RetryNotice()
         let isComplete = try await client.withClient(notice: notice) { client in
-            progress.watch(notice)
+            progress.startMonitoring(notice)
             return try await produce(with: client, progress)
         }
         if InterruptHandler.isRequested { throw ExitCode(InterruptHandler.exitCode) }
@@ -123,7 +123,7 @@ package struct ProduceCommand: AsyncParsableCommand {
         var configuration = batches.configuration
         configuration.deliveryTimeout = .milliseconds(Int64(timeout * 1000))
         configuration.partitioner = partitioner?.partitioner ?? .keyHash
-        configuration.onDelivery = { progress.count.add($0) }
+        configuration.onDelivery = { progress.deliveries.add($0) }
         let producer = try Producer(client: client, configuration: configuration)
         InterruptHandler.onRequest {
             // Give in-flight records time to complete, but abort before the interrupt handler exits the process.
@@ -140,20 +140,21 @@ package struct ProduceCommand: AsyncParsableCommand {
                 let lines = LineReader(STDIN_FILENO, separator: separator?.bytes ?? [0x0A])
                 try await send(lines, by: sender, &limiter, progress)
             }
-            for path in file where progress.count.failed == 0 && !InterruptHandler.isRequested {
+            for path in file where progress.deliveries.failed == 0 && !InterruptHandler.isRequested
+            {
                 try await send(path, by: sender, &limiter, progress)
             }
         } catch let error as MillraceError {
             // After an interrupt, the producer is expected to reject further records.
             if !InterruptHandler.isRequested {
-                failure = "\(progress.next): \(error.text)"
+                failure = "\(progress.nextPosition): \(error.text)"
             }
         } catch {
-            failure = "\(progress.next): \(error)"
+            failure = "\(progress.nextPosition): \(error)"
         }
         await producer.close()
         if failure == nil, !InterruptHandler.isRequested { failure = progress.deliveryFailure }
-        progress.report(failure)
+        progress.printSummary(failure)
         return failure == nil
     }
 
@@ -162,7 +163,7 @@ package struct ProduceCommand: AsyncParsableCommand {
         _ progress: ProduceProgress
     ) async throws {
         var lines = lines
-        while progress.count.failed == 0, try lines.fill() {
+        while progress.deliveries.failed == 0, try lines.fill() {
             let timestamp = SystemClock.unixMilliseconds
             while let line = lines.next() {
                 await limiter?.wait()
@@ -199,7 +200,7 @@ package struct ProduceCommand: AsyncParsableCommand {
 /// Limits the record rate, catching up on at most 100 ms of delay.
 private struct RecordRateLimiter {
     let interval: Duration
-    var next = SystemClock.now
+    var nextSendTime = SystemClock.now
 
     init(rate: Double) {
         interval = .nanoseconds(Int64(min(1e9 / rate, 1e15)))
@@ -207,11 +208,11 @@ private struct RecordRateLimiter {
 
     mutating func wait() async {
         var now = SystemClock.now
-        next = max(next, now + .milliseconds(-100))
-        while next > now, !InterruptHandler.isRequested {
-            try? await Task.sleep(for: min(next - now, .milliseconds(100)))
+        nextSendTime = max(nextSendTime, now + .milliseconds(-100))
+        while nextSendTime > now, !InterruptHandler.isRequested {
+            try? await Task.sleep(for: min(nextSendTime - now, .milliseconds(100)))
             now = SystemClock.now
         }
-        next = next + interval
+        nextSendTime = nextSendTime + interval
     }
 }

@@ -31,7 +31,7 @@ struct EscapedText: ExpressibleByArgument {
     init?(argument: String) {
         var rest = Array(argument.utf8)[...]
         while let byte = rest.popFirst() {
-            guard let plain = byte == UInt8(ascii: "\\") ? Self.escape(&rest) : byte else {
+            guard let plain = byte == UInt8(ascii: "\\") ? Self.parseEscape(&rest) : byte else {
                 return nil
             }
             bytes.append(plain)
@@ -40,7 +40,7 @@ struct EscapedText: ExpressibleByArgument {
     }
 
     /// Consumes the escape sequence after a backslash from `rest`, and returns its byte.
-    static func escape(_ rest: inout ArraySlice<UInt8>) -> UInt8? {
+    static func parseEscape(_ rest: inout ArraySlice<UInt8>) -> UInt8? {
         switch rest.popFirst() {
         case UInt8(ascii: "n"): return 0x0A
         case UInt8(ascii: "r"): return 0x0D

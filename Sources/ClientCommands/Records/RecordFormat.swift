@@ -49,7 +49,7 @@ struct RecordTemplate {
         var rest = Array(text.utf8)[...]
         while let byte = rest.popFirst() {
             guard byte == UInt8(ascii: "%") else {
-                guard let plain = byte == UInt8(ascii: "\\") ? EscapedText.escape(&rest) : byte
+                guard let plain = byte == UInt8(ascii: "\\") ? EscapedText.parseEscape(&rest) : byte
                 else {
                     throw ValidationError(
                         #"invalid escape sequence; expected one of \n \t \r \0 \\ \xHH"#)

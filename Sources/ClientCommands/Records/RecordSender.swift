@@ -7,7 +7,7 @@ import NIOCore
 /// The options are copied into plain stored properties, because this code runs for every line.
 struct RecordSender {
     /// Records up to this size are below any sensible size limit, so they need no individual completion callback.
-    private static let smallBytes = 64 << 10
+    private static let smallRecordBytes = 64 << 10
 
     let producer: Producer
     private let progress: ProduceProgress
@@ -37,10 +37,10 @@ struct RecordSender {
     /// Enqueues one record, or returns `false` if the producer's buffer is full.
     func send(_ bytes: UnsafeRawBufferPointer, _ timestamp: Int64) throws -> Bool {
         if isJSON { return try send(JSONRecord(ByteBuffer(bytes: bytes)), timestamp) }
-        let (ownKey, value) = split(bytes)
-        let kept = emptyIsTombstone && value.isEmpty ? nil : value
-        guard ownKey == nil, let key else { return try send(ownKey, kept, timestamp) }
-        return try key.withUnsafeReadableBytes { try send($0, kept, timestamp) }
+        let (lineKey, value) = split(bytes)
+        let recordValue = emptyIsTombstone && value.isEmpty ? nil : value
+        guard lineKey == nil, let key else { return try send(lineKey, recordValue, timestamp) }
+        return try key.withUnsafeReadableBytes { try send($0, recordValue, timestamp) }
     }
 
     private func send(
@@ -49,7 +49,7 @@ struct RecordSender {
         try producer.enqueue(
             topic: topic, partition: partition, key: key, value: value, headers: headers,
             timestamp: timestamp,
-            completion: value?.count ?? 0 > Self.smallBytes ? progress.completion() : nil)
+            completion: value?.count ?? 0 > Self.smallRecordBytes ? progress.makeCompletion() : nil)
     }
 
     private func send(_ record: JSONRecord, _ timestamp: Int64) throws(MillraceError) -> Bool {
@@ -59,7 +59,7 @@ struct RecordSender {
                 topic: topic, partition: partition ?? (ignoresPartition ? nil : record.partition),
                 key: record.key ?? key, value: value, headers: record.headers + headers,
                 timestamp: record.timestamp ?? timestamp),
-            completion: progress.completion())
+            completion: progress.makeCompletion())
     }
 
     /// Splits a line into key and value; the key is `nil` if no separator is configured or found.

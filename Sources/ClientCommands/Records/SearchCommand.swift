@@ -153,7 +153,7 @@ package struct SearchCommand: AsyncParsableCommand {
                     }
                 }
                 try sink.flush()
-                if hits == maxHits || sink.isBroken { break }
+                if hits == maxHits || sink.isPipeClosed { break }
                 if let rest = page.nextQuery {
                     startRequest(partition, rest)
                 } else if let next = waiting.popFirst() {

@@ -84,7 +84,7 @@ struct HotKeys {
             let name = name(of: key)
             table.add(
                 name.count > 40 ? name.prefix(39) + "…" : name, "\(key.topic)-\(key.partition)",
-                "\(count.records)", byteText(Int64(count.bytes)), percentText(share(count)))
+                "\(count.records)", byteText(Int64(count.bytes)), percentText(byteShare(count)))
         }
         return table.lines + [
             "Keys were sampled from the latest \(counted(recordCount, "record")) in "
@@ -92,7 +92,7 @@ struct HotKeys {
         ]
     }
 
-    private func share(_ count: Count) -> Double {
+    private func byteShare(_ count: Count) -> Double {
         Double(count.bytes) / Double(max(1, byteCount))
     }
 
@@ -101,7 +101,7 @@ struct HotKeys {
             .object([
                 ("topic", .string(key.topic)), ("partition", JSONValue(key.partition)),
                 ("key", ConsumedRecord.json(key.bytes)), ("records", JSONValue(count.records)),
-                ("bytes", JSONValue(count.bytes)), ("share", .number(share(count))),
+                ("bytes", JSONValue(count.bytes)), ("share", .number(byteShare(count))),
             ])
         }
     }

@@ -62,7 +62,7 @@ struct TopicAlterCommand: AsyncParsableCommand {
             for text in deleteConfig {
                 changes.append(try .parseKey(text, option: "--delete-config"))
             }
-            try ConfigAlteration.check(changes)
+            try ConfigAlteration.rejectDuplicateKeys(changes)
             return changes
         }
     }

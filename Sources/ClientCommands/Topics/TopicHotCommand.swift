@@ -54,7 +54,7 @@ struct TopicHotCommand: AsyncParsableCommand {
 
     private func show(_ hot: HotTopics, _ keys: HotKeys?) {
         var lines: [String] = []
-        if !hot.isMeasured {
+        if !hot.hasLoadReports {
             lines = [
                 "The active controller has not received load reports from the brokers yet; try again shortly."
             ]
@@ -87,13 +87,13 @@ struct HotTopics {
     let partitions: [PartitionLoadDescription]
     let topics: [Topic]
     /// Whether any broker has reported its load to the active controller.
-    let isMeasured: Bool
+    let hasLoadReports: Bool
     /// The cluster's total produce and fetch throughput, in bytes per second.
     private let traffic: Double
 
     init(_ load: ClusterLoadDescription, _ partitions: [PartitionLoadDescription]) {
         self.partitions = partitions
-        isMeasured = load.brokers.contains { $0.metrics != nil }
+        hasLoadReports = load.brokers.contains { $0.metrics != nil }
         var topics: [String: Topic] = [:]
         for partition in partitions {
             topics[partition.topic, default: Topic(name: partition.topic)].add(partition)

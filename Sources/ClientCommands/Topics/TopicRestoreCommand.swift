@@ -54,17 +54,20 @@ struct TopicRestoreCommand: AsyncParsableCommand {
     func run() async throws {
         try await client.withClient { client in
             let admin = Admin(client: client)
-            let lost = try await admin.describeRecoverableLogs()
-            guard all || topic != nil || topicID != nil else { return show(lost) }
-            if let topic, let replaced = try await useStrays(of: topic, lost, admin) {
+            let recoverable = try await admin.describeRecoverableLogs()
+            guard all || topic != nil || topicID != nil else { return show(recoverable) }
+            if let topic,
+                let replaced = try await recoverFromStrayLogs(of: topic, recoverable, admin)
+            {
                 return printResult(
                     output.output,
                     json: .object([("topics", .array([])), ("used", replaced.json)]),
                     text: replaced.text)
             }
-            let chosen = try choose(from: lost)
-            if !lost.unreachableBrokers.isEmpty, !ignoreMissingBrokers {
-                let brokers = lost.unreachableBrokers.map(String.init).joined(separator: ", ")
+            let chosen = try selectTopics(from: recoverable)
+            if !recoverable.unreachableBrokers.isEmpty, !ignoreMissingBrokers {
+                let brokers = recoverable.unreachableBrokers.map(String.init).joined(
+                    separator: ", ")
                 throw CommandFailure(
                     "broker \(brokers) is unreachable and may have newer records; start it, or add"
                         + " --ignore-missing-brokers. Nothing was changed")
@@ -89,15 +92,15 @@ struct TopicRestoreCommand: AsyncParsableCommand {
     /// Recovers the leaderless partitions of an existing topic from stray logs.
     ///
     /// - Returns: The output, or `nil` if the topic does not exist or has no suitable stray log.
-    private func useStrays(
-        of topic: String, _ lost: RecoverableLogs, _ admin: Admin
+    private func recoverFromStrayLogs(
+        of topic: String, _ recoverable: RecoverableLogs, _ admin: Admin
     ) async throws -> (json: JSONValue, text: [String])? {
-        guard !lost.topics.contains(where: { $0.name == topic }),
+        guard !recoverable.topics.contains(where: { $0.name == topic }),
             let known = try await admin.listTopics().first(where: { $0.name == topic })
         else { return nil }
         var used: [StrayLogDescription] = []
         for partition in known.partitions where partition.leader == nil {
-            let best = lost.strays.filter {
+            let best = recoverable.strays.filter {
                 $0.topic == topic && $0.partition == partition.partition
                     && partition.replicas.contains($0.broker)
                     && (topicID == nil || $0.topicID == topicID)
@@ -119,9 +122,9 @@ struct TopicRestoreCommand: AsyncParsableCommand {
         )
     }
 
-    private func choose(from lost: RecoverableLogs) throws -> [RecoverableTopic] {
-        if all { return lost.topics }
-        let found = lost.topics.filter { candidate in
+    private func selectTopics(from recoverable: RecoverableLogs) throws -> [RecoverableTopic] {
+        if all { return recoverable.topics }
+        let found = recoverable.topics.filter { candidate in
             topicID.map { $0 == candidate.id } ?? (candidate.name == topic)
         }
         guard found.count < 2 else {
@@ -139,18 +142,18 @@ struct TopicRestoreCommand: AsyncParsableCommand {
 
     // MARK: Output
 
-    private func show(_ lost: RecoverableLogs) {
-        let restorable = Set(lost.topics.map(\.id))
+    private func show(_ recoverable: RecoverableLogs) {
+        let restorable = Set(recoverable.topics.map(\.id))
         var table = Table("TOPIC", "ID", "PARTITIONS", "LOGS", "BYTES", "STATE")
-        for topic in lost.topics {
-            let strays = lost.strays.filter { $0.topicID == topic.id }
+        for topic in recoverable.topics {
+            let strays = recoverable.strays.filter { $0.topicID == topic.id }
             table.add(
                 topic.name, topic.id, "\(Set(topic.logs.map(\.partition)).count)",
                 "\(topic.logs.count)", byteText(strays.reduce(0) { $0 + $1.size }),
                 "restorable")
         }
         let rest = Dictionary(
-            grouping: lost.strays.filter { !restorable.contains($0.topicID ?? "") },
+            grouping: recoverable.strays.filter { !restorable.contains($0.topicID ?? "") },
             by: { [$0.topic, $0.topicID ?? ""] })
         for (key, strays) in rest.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
             table.add(
@@ -161,7 +164,7 @@ struct TopicRestoreCommand: AsyncParsableCommand {
                     ? "topic ID unreadable" : "superseded by the existing topic")
         }
         var text = table.lines
-        if lost.topics.isEmpty, lost.strays.isEmpty {
+        if recoverable.topics.isEmpty, recoverable.strays.isEmpty {
             text = ["There are no stray logs."]
         } else {
             text += [
@@ -169,16 +172,16 @@ struct TopicRestoreCommand: AsyncParsableCommand {
                     + " `millrace topic discard`."
             ]
         }
-        if !lost.unreachableBrokers.isEmpty {
-            let brokers = lost.unreachableBrokers.map(String.init).joined(separator: ", ")
+        if !recoverable.unreachableBrokers.isEmpty {
+            let brokers = recoverable.unreachableBrokers.map(String.init).joined(separator: ", ")
             text.append("Unreachable: broker \(brokers)")
         }
         printResult(
             output.output,
             json: .object([
-                ("topics", .array(lost.topics.map { json($0.name, $0, []) })),
-                ("strays", .array(lost.strays.map(\.json))),
-                ("unreachableBrokers", JSONValue(lost.unreachableBrokers)),
+                ("topics", .array(recoverable.topics.map { json($0.name, $0, []) })),
+                ("strays", .array(recoverable.strays.map(\.json))),
+                ("unreachableBrokers", JSONValue(recoverable.unreachableBrokers)),
             ]), text: text)
     }
 

@@ -7,7 +7,7 @@ package struct BufferedOutput {
     private var bytes: [UInt8] = []
 
     /// Whether the reader has closed the pipe, so that further output is discarded.
-    package private(set) var isBroken = false
+    package private(set) var isPipeClosed = false
 
     package init(_ descriptor: Int32, limit: Int = 256 * 1024) {
         self.descriptor = descriptor
@@ -29,12 +29,12 @@ package struct BufferedOutput {
         bytes.append(byte)
     }
 
-    /// Writes the buffer; a closed pipe sets `isBroken` instead of throwing.
+    /// Writes the buffer; a closed pipe sets `isPipeClosed` instead of throwing.
     package mutating func flush() throws(CommandFailure) {
         defer { bytes.removeAll(keepingCapacity: true) }
-        guard !isBroken, let code = writeAll(bytes, to: descriptor) else { return }
+        guard !isPipeClosed, let code = writeAll(bytes, to: descriptor) else { return }
         guard code == EPIPE else { throw .unwritable(code) }
-        isBroken = true
+        isPipeClosed = true
     }
 }
 

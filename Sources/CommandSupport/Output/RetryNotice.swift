@@ -6,11 +6,11 @@ import Synchronization
 package final class RetryNotice: Sendable {
     private struct State {
         /// The times of the first and of the latest failure in the current series.
-        var since: MonotonicTime?
-        var seenAt: MonotonicTime?
+        var firstFailureAt: MonotonicTime?
+        var lastFailureAt: MonotonicTime?
         var lastMessage: String?
         var reportedAt: MonotonicTime?
-        var throttleNotices = TokenBucket()
+        var throttleLogLimiter = TokenBucket()
     }
 
     /// Shorter outages, such as a leader change, are not reported.
@@ -27,7 +27,9 @@ package final class RetryNotice: Sendable {
     /// The last reported retry reason, if there was a failure recently.
     var reason: String? {
         state.withLock { state in
-            guard let seenAt = state.seenAt, SystemClock.now - seenAt < Self.resetInterval else {
+            guard let lastFailureAt = state.lastFailureAt,
+                SystemClock.now - lastFailureAt < Self.resetInterval
+            else {
                 return nil
             }
             return state.lastMessage
@@ -35,27 +37,30 @@ package final class RetryNotice: Sendable {
     }
 
     /// Reports, at a limited rate, that a quota is throttling the command.
-    func throttled(_ details: String) {
+    func recordThrottle(_ details: String) {
         let isDue = state.withLock { state in
-            state.throttleNotices.admit(oncePer: Self.repeatInterval, now: SystemClock.now)
+            state.throttleLogLimiter.admit(oncePer: Self.repeatInterval, now: SystemClock.now)
         }
         if isDue { printError("millrace: throttled by a quota: waited \(details)") }
     }
 
     /// Records a failure that the client will retry.
-    func retried(_ error: MillraceError) {
+    func recordRetry(_ error: MillraceError) {
         // This error is expected briefly, while the metadata of a new topic propagates.
         guard error.code != .unknownTopicOrPartition else { return }
         let isDue = state.withLock { state in
             let now = SystemClock.now
-            if let seenAt = state.seenAt, now - seenAt > Self.resetInterval { state.since = nil }
-            state.seenAt = now
-            let since = state.since ?? now
-            state.since = since
-            guard now - since >= Self.reportDelay else { return false }
+            if let lastFailureAt = state.lastFailureAt, now - lastFailureAt > Self.resetInterval {
+                state.firstFailureAt = nil
+            }
+            state.lastFailureAt = now
+            let firstFailureAt = state.firstFailureAt ?? now
+            state.firstFailureAt = firstFailureAt
+            guard now - firstFailureAt >= Self.reportDelay else { return false }
             if let reportedAt = state.reportedAt {
-                let pause = state.lastMessage == error.message ? Self.repeatInterval : Self.interval
-                guard now - reportedAt >= pause else { return false }
+                let minInterval =
+                    state.lastMessage == error.message ? Self.repeatInterval : Self.interval
+                guard now - reportedAt >= minInterval else { return false }
             }
             state.lastMessage = error.message
             state.reportedAt = now

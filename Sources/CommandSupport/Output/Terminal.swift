@@ -6,8 +6,8 @@ package enum Terminal {
     /// Whether the alternate screen is active; never set again once the process is exiting.
     private static let isOpen = Mutex(false)
     /// Switches to the alternate screen and hides the cursor.
-    private static let enter: StaticString = "\u{1b}[?1049h\u{1b}[?25l"
-    private static let leave: StaticString = "\u{1b}[?25h\u{1b}[?1049l"
+    private static let enterAlternateScreen: StaticString = "\u{1b}[?1049h\u{1b}[?25l"
+    private static let leaveAlternateScreen: StaticString = "\u{1b}[?25h\u{1b}[?1049l"
 
     package static var isInteractive: Bool { isatty(STDOUT_FILENO) == 1 }
 
@@ -22,17 +22,17 @@ package enum Terminal {
     /// Switches to the alternate screen, after which Ctrl-C and SIGTERM exit with status 0.
     package static func open() {
         isOpen.withLock { isOpen in
-            write(enter)
+            write(enterAlternateScreen)
             isOpen = true
         }
         InterruptHandler.install()
-        InterruptHandler.onRequest { end() }
+        InterruptHandler.onRequest { restoreAndExit() }
         // Restore the main screen on Ctrl-Z, and return to the alternate screen on `fg`.
         var action = sigaction()
         action.__sigaction_handler.sa_handler = { _ in
-            Terminal.write(Terminal.leave)
+            Terminal.write(Terminal.leaveAlternateScreen)
             kill(getpid(), SIGSTOP)
-            Terminal.write(Terminal.enter)
+            Terminal.write(Terminal.enterAlternateScreen)
         }
         sigaction(SIGTSTP, &action, nil)
     }
@@ -40,14 +40,14 @@ package enum Terminal {
     /// Restores the main screen.
     package static func close() {
         isOpen.withLock { isOpen in
-            if isOpen { write(leave) }
+            if isOpen { write(leaveAlternateScreen) }
             isOpen = false
         }
     }
 
-    private static func end() -> Never {
+    private static func restoreAndExit() -> Never {
         isOpen.withLock { isOpen in
-            if isOpen { write(leave) }
+            if isOpen { write(leaveAlternateScreen) }
             // Exit while holding the lock, so that no frame is drawn on the main screen.
             _exit(0)
         }

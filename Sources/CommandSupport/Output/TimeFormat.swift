@@ -6,7 +6,7 @@ package enum TimeFormat {
     package static func timestamp(_ milliseconds: Int64) -> String {
         let (seconds, rest) = floorDivide(milliseconds, by: 1_000)
         let (days, second) = floorDivide(seconds, by: 86_400)
-        let (year, month, day) = date(days)
+        let (year, month, day) = civilDate(days)
         let time = [second / 3_600, second / 60 % 60, second % 60].map { padded($0, to: 2) }
         return "\(padded(year, to: 4))-\(padded(month, to: 2))-\(padded(day, to: 2))"
             + "T\(time.joined(separator: ":")).\(padded(rest, to: 3))Z"
@@ -33,7 +33,7 @@ package enum TimeFormat {
     }
 
     /// Converts days since the Unix epoch to a civil date, using 400-year eras that start on 1 March.
-    private static func date(_ days: Int64) -> (year: Int64, month: Int64, day: Int64) {
+    private static func civilDate(_ days: Int64) -> (year: Int64, month: Int64, day: Int64) {
         let (era, dayOfEra) = floorDivide(days + 719_468, by: 146_097)
         let yearOfEra =
             (dayOfEra - dayOfEra / 1_460 + dayOfEra / 36_524 - dayOfEra / 146_096) / 365

@@ -23,7 +23,7 @@ package struct KafkaImport: Sendable {
     private let source: KafkaTranslator
     private let role: NodeConfiguration.Role
     private let isCombined: Bool
-    private var written: Set<String> = []
+    private var writtenKeys: Set<String> = []
 
     /// Translates a file, `KAFKA_*` variables, `MILLRACE_*` variables and overrides, of which later ones win.
     ///
@@ -43,14 +43,14 @@ package struct KafkaImport: Sendable {
         entries += environment.sorted(by: <).compactMap {
             ConfigurationEntry(variable: $0.key, value: $0.value)
         }
-        entries = entries.filter { !$0.isOwnVariable } + entries.filter(\.isOwnVariable)
+        entries = entries.filter { !$0.isMillraceVariable } + entries.filter(\.isMillraceVariable)
         for argument in overrides {
             guard let entry = ConfigurationEntry(argument: argument) else {
                 throw .malformed(.commandLine(argument: argument), text: argument)
             }
             entries.append(entry)
         }
-        entries = ListenerKey.restoringNames(in: entries)
+        entries = ListenerKey.restoringListenerNames(in: entries)
         source = KafkaTranslator(entries, role: nil)
         let roles = ValueFormat.items(of: source.values["process.roles", default: ""].lowercased())
             .compactMap { NodeConfiguration.Role(rawValue: $0) }
@@ -95,7 +95,7 @@ package struct KafkaImport: Sendable {
     }
 
     private mutating func translate(_ entries: [ConfigurationEntry]) {
-        let added = additions.map {
+        let added = impliedSettings.map {
             ConfigurationEntry(key: $0.key, value: $0.value, origin: .builtIn)
         }
         let split = entries.map {
@@ -129,7 +129,7 @@ package struct KafkaImport: Sendable {
                 "Values with ${...} are taken literally. Write out those that a shell or Compose expanded."
             )
         }
-        for (key, value, reason) in additions where written.insert(key).inserted {
+        for (key, value, reason) in impliedSettings where writtenKeys.insert(key).inserted {
             lines += ["# Added: \(reason).", PropertiesFile.line(key, value)]
         }
     }
@@ -140,10 +140,11 @@ package struct KafkaImport: Sendable {
                 translation.note.isEmpty ? "" : ": " + translation.note.filter { !$0.isNewline }
             lines.append("# \(entry.key) is \(translation.status.rawValue)\(note).")
         }
-        for (key, value) in translation.settings.sorted(by: <) where written.insert(key).inserted {
+        for (key, value) in translation.settings.sorted(by: <)
+        where writtenKeys.insert(key).inserted {
             lines.append(PropertiesFile.line(key, value))
         }
-        guard translation.needsOperator else { return }
+        guard translation.blocksStartup else { return }
         guard translation.settings.isEmpty else {
             return steps.append("Convert \(entry.key): \(translation.note).")
         }
@@ -164,7 +165,7 @@ package struct KafkaImport: Sendable {
     private func valueForRole(of entry: ConfigurationEntry) -> String {
         guard isCombined else { return entry.value }
         if entry.key == "process.roles" { return role.rawValue }
-        // An override is meant for the result.
+        // A `--set` override already refers to the imported node, so it is not adjusted.
         if case .commandLine = entry.origin { return entry.value }
         let items = ValueFormat.items(of: entry.value)
         switch (entry.key, role) {
@@ -182,7 +183,7 @@ package struct KafkaImport: Sendable {
 
     // MARK: Shared keys
 
-    /// Translates a key that is not Kafka's alone.
+    /// Translates a key that both Kafka and Millrace have, or an unknown key.
     private func adapt(_ entry: ConfigurationEntry) -> KafkaTranslation {
         guard let key = NodeConfiguration.definition(of: entry.key) else {
             let similar = nearest(to: entry.key, among: NodeConfiguration.keys.map(\.name))
@@ -250,7 +251,7 @@ package struct KafkaImport: Sendable {
         return translation
     }
 
-    // MARK: What the source lacks
+    // MARK: Implied settings
 
     private func isSet(_ keys: String...) -> Bool {
         keys.contains { source.values[$0]?.isEmpty == false }
@@ -264,7 +265,7 @@ package struct KafkaImport: Sendable {
     }
 
     /// The settings that Kafka implies or does not need.
-    private var additions: [(key: String, value: String, reason: String)] {
+    private var impliedSettings: [(key: String, value: String, reason: String)] {
         var added: [(key: String, value: String, reason: String)] = []
         if !isSet("process.roles") {
             added.append(("process.roles", role.rawValue, "every node has a role"))
@@ -312,7 +313,7 @@ package struct KafkaImport: Sendable {
         }
         let atController = ConfigDefinition.all.filter { $0.scope == .cluster || !$0.usesNodeValue }
             .compactMap(\.nodeKey)
-        let misplaced = written.intersection(
+        let misplaced = writtenKeys.intersection(
             atController + [
                 "unclean.leader.election.enable", "delete.topic.enable", "authorization",
             ])

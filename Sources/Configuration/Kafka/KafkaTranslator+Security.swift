@@ -59,7 +59,7 @@ extension KafkaTranslator {
                 : .notNeeded("nodes always verify host names")
         case "ssl.enabled.protocols":
             return .translated(
-                entry.sibling("ssl.min.protocol"),
+                entry.keyForSameListener("ssl.min.protocol"),
                 value.contains("TLSv1.3") && !value.contains("TLSv1.2") ? "TLSv1.3" : "TLSv1.2")
         case "ssl.keystore.location", "ssl.keystore.filename":
             return translateStore(
@@ -90,7 +90,9 @@ extension KafkaTranslator {
     private func translateStore(_ entry: ConfigurationEntry, _ store: String, to keys: [String])
         -> KafkaTranslation
     {
-        func related(_ key: String) -> String { values[entry.sibling(key)] ?? values[key] ?? "" }
+        func related(_ key: String) -> String {
+            values[entry.keyForSameListener(key)] ?? values[key] ?? ""
+        }
         // The container images resolve a file name in this directory.
         let path =
             entry.key.hasSuffix(".filename") ? "/etc/kafka/secrets/" + entry.value : entry.value
@@ -106,10 +108,10 @@ extension KafkaTranslator {
                     + "-deststoretype PKCS12 && openssl pkcs12 -legacy -nodes -in \(path).p12"
             }
         var translation = KafkaTranslation(status: .translated)
-        let targets = keys.map(entry.sibling)
+        let targets = keys.map(entry.keyForSameListener)
         for key in targets { translation.settings[key] = conversion == nil ? path : path + ".pem" }
         if let conversion {
-            translation.needsOperator = true
+            translation.blocksStartup = true
             translation.note =
                 "nodes read an unencrypted PEM file from \(targets.joined(separator: " and ")); "
                 + "create it with `umask 077; \(conversion) > \(path).pem`"

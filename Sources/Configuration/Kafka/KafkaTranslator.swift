@@ -14,7 +14,7 @@ struct KafkaTranslator {
     }
 
     /// Returns whether `key` is one that only Kafka has.
-    static func knows(_ key: String) -> Bool {
+    static func isKafkaOnlyKey(_ key: String) -> Bool {
         KafkaTranslator([], role: nil).translate(
             ConfigurationEntry(key: key, value: "", origin: .builtIn)) != nil
     }
@@ -43,7 +43,7 @@ struct KafkaTranslator {
             let translation = translateSecurity(key, entry) ?? translateGeneral(key, entry.value)
                 ?? KafkaKeys.translation(of: key)
         else { return translateUnknown(entry) }
-        if entry.value.isEmpty, translation.needsOperator || translation.status == .translated {
+        if entry.value.isEmpty, translation.blocksStartup || translation.status == .translated {
             return .notNeeded("it is empty")
         }
         let targets = translation.settings.keys.sorted()
@@ -124,9 +124,9 @@ struct KafkaTranslator {
         case "transaction.state.log.replication.factor",
             "share.coordinator.state.topic.replication.factor":
             return require(
-                value, atMost: internalReplicas, from: "offsets.topic.replication.factor")
+                value, atMost: internalReplicationFactor, from: "offsets.topic.replication.factor")
         case "transaction.state.log.min.isr", "share.coordinator.state.topic.min.isr":
-            let minimum = integer("min.insync.replicas") ?? (internalReplicas >= 3 ? 2 : 1)
+            let minimum = integer("min.insync.replicas") ?? (internalReplicationFactor >= 3 ? 2 : 1)
             return require(value, atMost: minimum, from: "min.insync.replicas")
         case "replica.alter.log.dirs.io.max.bytes.per.second":
             return .dropped("set it with `millrace config alter --cluster`")
@@ -142,7 +142,7 @@ struct KafkaTranslator {
 
     private func integer(_ key: String) -> Int? { values[key].flatMap { Int($0) } }
 
-    private var internalReplicas: Int {
+    private var internalReplicationFactor: Int {
         integer("offsets.topic.replication.factor") ?? integer("default.replication.factor") ?? 3
     }
 
@@ -160,7 +160,7 @@ struct KafkaTranslator {
                 "the keys that can be set per listener are "
                     + ListenerKey.supported.joined(separator: ", "))
         }
-        // Other programs also use variables with this prefix, so only likely protections and typos are errors.
+        // Other programs also use variables with this prefix, so only likely security settings and typos are errors.
         guard case .environment(let variable) = entry.origin, variable.hasPrefix("KAFKA_"),
             !KafkaKeys.suggestsSecurity(entry.key),
             nearest(to: entry.key, among: NodeConfiguration.keys.map(\.name))?.hasPrefix(

@@ -105,9 +105,9 @@ package struct Balancer: Sendable {
         /// The bytes that may still be copied to the broker.
         var freeSpace: Double
         /// The size of the largest partition that may be copied to it.
-        var maxCopy: Double
+        var maxPartitionBytes: Double
         /// The bytes that should move off its disks.
-        var excess: Double
+        var excessBytes: Double
         /// Indices of the partitions that it hosts.
         var partitions: [Int] = []
         var byTopic: [TopicCounts] = []
@@ -134,9 +134,9 @@ package struct Balancer: Sendable {
     }
 
     /// No copy may take a disk's usage above this fraction.
-    fileprivate static let fullDisk = 0.85
-    /// A broker whose disk usage exceeds this sheds replicas until it is down to `fullDisk`.
-    fileprivate static let overfullDisk = 0.9
+    fileprivate static let maxDiskUsage = 0.85
+    /// A broker whose disk usage exceeds this sheds replicas until it is down to `maxDiskUsage`.
+    fileprivate static let sheddingDiskUsage = 0.9
 
     /// Leader counts weigh little, so that measured traffic takes precedence.
     private static let topicWeights = TopicCounts(1, 0.25)
@@ -205,7 +205,7 @@ package struct Balancer: Sendable {
 
     /// Whether a broker's disks are nearly full although it has no movable partition.
     private func isFullOfImmovableData(_ broker: Int) -> Bool {
-        brokers[broker].excess > 0
+        brokers[broker].excessBytes > 0
             && !brokers[broker].partitions.contains { partitions[$0].mayMove }
     }
 
@@ -258,7 +258,7 @@ package struct Balancer: Sendable {
 
     /// Returns the worst imbalance that exceeds `threshold`.
     private func reason(over threshold: Double) -> Reason? {
-        if let full = participants.first(where: { brokers[$0].excess > 0 }) {
+        if let full = participants.first(where: { brokers[$0].excessBytes > 0 }) {
             return .fullDisk(brokers[full].id)
         }
         var worst: Reason?
@@ -299,8 +299,8 @@ package struct Balancer: Sendable {
         let ranked = participants.map { index in
             (index: index, burden: (brokers[index].load * scale * weights).sum())
         }.sorted { left, right in
-            let excess = (brokers[left.index].excess, brokers[right.index].excess)
-            if excess.0 != excess.1 { return excess.0 > excess.1 }
+            let excessBytes = (brokers[left.index].excessBytes, brokers[right.index].excessBytes)
+            if excessBytes.0 != excessBytes.1 { return excessBytes.0 > excessBytes.1 }
             return (right.burden, left.index) < (left.burden, right.index)
         }
         for source in ranked {
@@ -313,7 +313,7 @@ package struct Balancer: Sendable {
 
     private func bestStep(from source: Int, to destination: Int) -> Step? {
         let gap = (brokers[source].load - brokers[destination].load) * scale - margins
-        let excess = brokers[source].excess
+        let excessBytes = brokers[source].excessBytes
         var best: (step: Step, rank: Double)?
         for index in brokers[source].partitions where partitions[index].mayMove {
             let isFirst = partitions[index].replicas.first == source
@@ -341,9 +341,10 @@ package struct Balancer: Sendable {
                 brokers[source].byTopic[topic] - brokers[destination].byTopic[topic] - 1
             let topicScale = Self.topicWeights / pointwiseMax(topicMeans[topic], .one)
             var gain = gains.sum() + (counts * topicGap * topicScale).sum()
-            if isCopy, excess > 0 {
+            if isCopy, excessBytes > 0 {
                 // Relieving a full disk outweighs every other gain.
-                gain += 100 * min(partitions[index].size, excess) * scale[Measure.size.rawValue]
+                gain +=
+                    100 * min(partitions[index].size, excessBytes) * scale[Measure.size.rawValue]
             }
             guard gain > 1e-9 else { continue }
             var rank = gain
@@ -364,7 +365,8 @@ package struct Balancer: Sendable {
     /// C15: no copy goes to a full disk, or to a rack that has more replicas of the partition than the source's.
     private func mayCopy(_ partition: Int, from source: Int, to destination: Int) -> Bool {
         let size = partitions[partition].size
-        guard size <= brokers[destination].maxCopy, size <= brokers[destination].freeSpace else {
+        guard size <= brokers[destination].maxPartitionBytes, size <= brokers[destination].freeSpace
+        else {
             return false
         }
         var rackPeers = (source: 0, destination: 0)
@@ -384,7 +386,8 @@ package struct Balancer: Sendable {
             brokers[destination].partitions.append(index)
             brokers[source].load -= partitions[index].replicaLoad
             brokers[source].byTopic[partitions[index].topic].x -= 1
-            brokers[source].excess = max(0, brokers[source].excess - partitions[index].size)
+            brokers[source].excessBytes = max(
+                0, brokers[source].excessBytes - partitions[index].size)
             brokers[destination].freeSpace -= partitions[index].size
             add(index, to: destination, isFirst: position == 0)
         } else {
@@ -402,22 +405,22 @@ extension Balancer.Broker {
         self.rack = rack
         isParticipant = broker.takesReplicas
         guard !broker.disks.isEmpty else {
-            (freeSpace, maxCopy, excess) = (.infinity, .infinity, 0)
+            (freeSpace, maxPartitionBytes, excessBytes) = (.infinity, .infinity, 0)
             return
         }
         let (total, free) = broker.disks.reduce((0.0, 0.0)) {
             ($0.0 + Double($1.total), $0.1 + Double($1.free))
         }
-        let isOverfull = free < total * (1 - Balancer.overfullDisk)
-        excess = isOverfull ? total * (1 - Balancer.fullDisk) - free : 0
+        let isOverfull = free < total * (1 - Balancer.sheddingDiskUsage)
+        excessBytes = isOverfull ? total * (1 - Balancer.maxDiskUsage) - free : 0
         // The broker chooses the directory itself.
         freeSpace = broker.disks.reduce(0) { largest, disk in
-            max(largest, Double(disk.free) - Double(disk.total) * (1 - Balancer.fullDisk))
+            max(largest, Double(disk.free) - Double(disk.total) * (1 - Balancer.maxDiskUsage))
         }
-        maxCopy = freeSpace
+        maxPartitionBytes = freeSpace
         if freeSpace == 0 {
             // Tiny partitions may still come, so that the broker takes a share of the traffic.
-            (freeSpace, maxCopy) = isOverfull ? (-1, -1) : (free / 1_000, free / 10_000)
+            (freeSpace, maxPartitionBytes) = isOverfull ? (-1, -1) : (free / 1_000, free / 10_000)
         }
     }
 }

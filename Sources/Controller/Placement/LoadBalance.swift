@@ -22,16 +22,16 @@ package struct LoadBalance: Sendable {
     /// The reason for the pause, as a clause.
     private(set) var pauseReason = ""
     /// The result of the last balance check, as a sentence.
-    var finding = "The load has not been checked yet."
+    var lastCheckSummary = "The load has not been checked yet."
     /// The reason for the moves in progress, as the end of a sentence.
-    var cause = ""
+    var moveReason = ""
     /// How long partitions that were moved for their traffic stay put, since light traffic is bursty.
-    var heldUntil: [TopicPartition: MonotonicTime] = [:]
+    var cooldownDeadlines: [TopicPartition: MonotonicTime] = [:]
 
     /// - Parameter image: has the moves that an earlier controller started.
     init(image: MetadataImage, now: MonotonicTime) {
         stableSince = now
-        for id in image.reassigned {
+        for id in image.reassigningPartitions {
             guard let state = image.partition(id), state.isBalancing else { continue }
             activeMoves[id] = state.targetReplicas
         }
@@ -61,7 +61,7 @@ package struct BalanceProblem: Sendable {
     /// Active brokers that get no replicas because they are not ready.
     var unready: Set<NodeID> = []
     /// Partitions that stay where they are for now.
-    var held: Set<TopicPartition> = []
+    var partitionsInCooldown: Set<TopicPartition> = []
 
     package init(image: MetadataImage, load: ClusterLoad) {
         self.image = image
@@ -101,7 +101,7 @@ package struct BalanceProblem: Sendable {
                     ReassignmentPlanner.Partition(
                         topic: topic.name, number: id.partition, replicas: state.finalReplicas,
                         load: load.load(of: id),
-                        mayMove: state.isMovable && !held.contains(id)))
+                        mayMove: state.isMovable && !partitionsInCooldown.contains(id)))
             }
         }
         return partitions
@@ -123,7 +123,7 @@ extension ControllerState {
     /// How long balancing pauses after moves were canceled.
     private static let pauseDuration = Duration.seconds(600)
     /// How long a partition stays put after it was moved for its traffic.
-    private static let holdTime = Duration.seconds(300)
+    private static let moveCooldown = Duration.seconds(300)
 
     // MARK: Load reports
 
@@ -155,10 +155,12 @@ extension ControllerState {
                 pauseAfterCancellation(now: now)
             }
         }
-        if image.reassigned.contains(where: { balance.activeMoves[$0] == nil && !isStuck($0) }) {
+        if image.reassigningPartitions.contains(where: {
+            balance.activeMoves[$0] == nil && !isStuck($0)
+        }) {
             pauseAfterManualMove(now: now)
         }
-        balance.heldUntil = balance.heldUntil.filter { $0.value > now }
+        balance.cooldownDeadlines = balance.cooldownDeadlines.filter { $0.value > now }
         return blockingReason(now: now) == nil ? balanceSnapshot : nil
     }
 
@@ -166,7 +168,7 @@ extension ControllerState {
         var problem = BalanceProblem(image: image, load: balance.load)
         problem.unready = Set(
             image.activeBrokers.map(\.id).filter { !readiness.mayLead($0, in: image) })
-        problem.held = Set(balance.heldUntil.keys)
+        problem.partitionsInCooldown = Set(balance.cooldownDeadlines.keys)
         return problem
     }
 
@@ -179,8 +181,8 @@ extension ControllerState {
         guard blockingReason(now: now) == nil else {
             return MetadataChangeBuilder(image: image, options: options).result([])
         }
-        balance.finding = plan.finding
-        balance.cause = plan.reason.map { " because \($0)" } ?? ""
+        balance.lastCheckSummary = plan.summary
+        balance.moveReason = plan.reason.map { " because \($0)" } ?? ""
         let moves = plan.moves.filter { move in
             guard let topic = image.topicIDs[move.topic] else { return false }
             let id = TopicPartition(topic: topic, partition: move.partition)
@@ -190,8 +192,8 @@ extension ControllerState {
         if case .uneven(_, .served, _) = plan.reason {
             for move in moves {
                 guard let topic = image.topicIDs[move.topic] else { continue }
-                balance.heldUntil[TopicPartition(topic: topic, partition: move.partition)] =
-                    now + Self.holdTime
+                balance.cooldownDeadlines[TopicPartition(topic: topic, partition: move.partition)] =
+                    now + Self.moveCooldown
             }
         }
         return try start(moves)
@@ -275,7 +277,7 @@ extension ControllerState {
 
     /// Describes what the balancer is doing, or why it is idle.
     package func balancerStatus(now: MonotonicTime) -> String {
-        let sentence = blockingReason(now: now) ?? balance.finding
+        let sentence = blockingReason(now: now) ?? balance.lastCheckSummary
         let pinned = image.topics.values.reduce(0) { $0 + $1.partitions.count(where: \.isPinned) }
         guard pinned > 0 else { return sentence }
         return
@@ -292,9 +294,9 @@ extension ControllerState {
         }
         // A broker that has long been down may never return, so moves to it do not block balancing forever.
         let isWithinTimeout = now - balance.stableSince < Self.stuckMoveTimeout
-        if image.reassigned.contains(where: { isWithinTimeout || !isStuck($0) }) {
-            let own = balance.activeMoves.isEmpty ? "" : balance.cause
-            let count = image.reassigned.count
+        if image.reassigningPartitions.contains(where: { isWithinTimeout || !isStuck($0) }) {
+            let own = balance.activeMoves.isEmpty ? "" : balance.moveReason
+            let count = image.reassigningPartitions.count
             return
                 "\(count) partition\(count == 1 ? " is" : "s are") being reassigned\(own)."
         }
@@ -305,7 +307,7 @@ extension ControllerState {
         let down = brokers.first { broker in
             guard !broker.isActive else { return false }
             // Replicas that were only being added to it do not count.
-            let incoming = image.reassigned.filter { id in
+            let incoming = image.reassigningPartitions.filter { id in
                 image.partition(id)?.addingReplicas.contains(broker.id) ?? false
             }
             return image.replicaCount(of: broker.id) > incoming.count
@@ -331,7 +333,7 @@ extension ControllerState {
 }
 
 extension Balancer.Plan {
-    fileprivate var finding: String {
+    fileprivate var summary: String {
         guard let reason else { return "The load is balanced." }
         return moves.isEmpty
             ? "The load is unbalanced because \(reason), but no move would improve it."

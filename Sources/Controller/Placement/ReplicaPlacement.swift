@@ -21,7 +21,7 @@ struct ReplicaPlacement {
         var preferred = 0
         var replicas = 0
         /// By leader index: how often the broker is that leader's first follower.
-        var behind: [Int]
+        var firstFollowerCounts: [Int]
         /// Counts by position among the followers.
         var atPosition: [Int] = []
     }
@@ -37,7 +37,7 @@ struct ReplicaPlacement {
     init(brokers: [Candidate], rotation: Int) {
         candidates = brokers
         loads = Array(
-            repeating: Load(behind: Array(repeating: 0, count: brokers.count)),
+            repeating: Load(firstFollowerCounts: Array(repeating: 0, count: brokers.count)),
             count: brokers.count)
         self.rotation = rotation
         var known: [String: Int] = [:]
@@ -80,7 +80,7 @@ struct ReplicaPlacement {
                 return Cost(
                     fields: (
                         chosen.count { racks[$0] == racks[index] }, load.replicas,
-                        load.behind[leader],
+                        load.firstFollowerCounts[leader],
                         followerPosition < load.atPosition.count
                             ? load.atPosition[followerPosition] : 0,
                         candidates[index].replicas
@@ -104,7 +104,7 @@ struct ReplicaPlacement {
             loads[index].replicas += 1
             guard position > 0 else { continue }
             let followerPosition = position - 1
-            if followerPosition == 0, leader >= 0 { loads[index].behind[leader] += 1 }
+            if followerPosition == 0, leader >= 0 { loads[index].firstFollowerCounts[leader] += 1 }
             while loads[index].atPosition.count <= followerPosition {
                 loads[index].atPosition.append(0)
             }

@@ -44,8 +44,8 @@ extension ClusterChangeBuilder {
         case .offline:
             return
                 "\(subject) \(isOrAre) offline on \(brokers) because of a failed disk or corrupt records"
-        case .moving: return "reassignment of \(subject) started"
-        case .moved: return "reassignment of \(subject) ended"
+        case .reassignmentStarted: return "reassignment of \(subject) started"
+        case .reassignmentEnded: return "reassignment of \(subject) ended"
         case .pinned: return "\(subject) \(isOrAre) pinned to the current replicas"
         case .unpinned: return "\(subject) \(isOrAre) no longer pinned"
         case .unclean:

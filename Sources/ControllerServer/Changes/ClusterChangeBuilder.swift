@@ -19,8 +19,8 @@ struct ClusterChangeBuilder: Sendable {
     enum Effect: Hashable, Comparable, Sendable {
         case added
         case offline
-        case moving
-        case moved
+        case reassignmentStarted
+        case reassignmentEnded
         case pinned
         case unpinned
         case unclean
@@ -158,9 +158,9 @@ struct ClusterChangeBuilder: Sendable {
             addEffect(.offline, id, offline)
         }
         if let target = change.targetReplicas {
-            addEffect(target.isEmpty ? .moved : .moving, id)
+            addEffect(target.isEmpty ? .reassignmentEnded : .reassignmentStarted, id)
         } else if change.replicas != nil {
-            addEffect(.moved, id)
+            addEffect(.reassignmentEnded, id)
         }
         if let isPinned = change.isPinned, change.targetReplicas == nil, change.replicas == nil {
             addEffect(isPinned ? .pinned : .unpinned, id)

@@ -8,7 +8,7 @@ import Metadata
 package import NodeCore
 package import RPC
 
-/// Handles the methods of `millrace.v1.Access` that a broker does more for than forward.
+/// Handles the methods of `millrace.v1.Access` that a broker does not simply forward.
 package enum AccessHandler {
     package static func register(
         _ security: NodeSecurity, cluster: ClusterService, propagation: MetadataPropagation,
@@ -105,7 +105,8 @@ extension AdminHandler {
         AdminMethod("Access/AlterAccess") {
             (request: WireAlterAccessRequest, admin, call: ServiceCall<Void>) throws(Failure) in
             let changes = try request.changes.map { wire throws(Failure) in try AccessChange(wire) }
-            admin.decide(call, validateOnly: request.validateOnly) { state, _ throws(Failure) in
+            admin.submitCommand(call, validateOnly: request.validateOnly) {
+                state, _ throws(Failure) in
                 try state.alterAccess(changes, saltKey: .random(count: 32))
             }
         } response: { _ in

@@ -47,9 +47,10 @@ package struct AdminHandler: Sendable {
                 let (request, caller) = (try method.decode(call).request, call.caller)
                 try cluster.authorize(request: request, of: caller)
                 let mutations = cluster.mutations(by: request)
-                if mutations > 0 { try cluster.usage.checkMutationQuota(of: caller) }
+                if mutations > 0 { try cluster.quotaManager.checkMutationQuota(of: caller) }
                 forwarder.forward(
-                    call, onSuccess: { cluster.usage.count(mutations: mutations, of: caller) })
+                    call,
+                    onSuccess: { cluster.quotaManager.charge(mutations: mutations, of: caller) })
             }
         }
     }

@@ -128,13 +128,13 @@ struct AssignmentNetwork {
     var memberClassCount: Int { memberEdges.count }
 
     /// Returns how many partitions of the bundle each current owner keeps.
-    func kept(of bundle: Int) -> [Int: Int] {
+    func retainedCounts(of bundle: Int) -> [Int: Int] {
         Dictionary(
             uniqueKeysWithValues: ownerEdges[bundle].map { ($0.number, network.flow($0.arc)) })
     }
 
     /// Returns how many partitions of the bundle move to each member class.
-    func taken(of bundle: Int) -> [(memberClass: Int, count: Int)] {
+    func movedCounts(of bundle: Int) -> [(memberClass: Int, count: Int)] {
         classEdges[bundle].map { ($0.number, network.flow($0.arc)) }
     }
 

@@ -10,13 +10,13 @@ struct FlowNetwork {
         var cost: Int
     }
 
-    private struct Reached: Comparable {
+    private struct QueueEntry: Comparable {
         var distance: Int
-        var steps: Int
+        var hops: Int
         var node: Int
 
         static func < (left: Self, right: Self) -> Bool {
-            (left.distance, left.steps, left.node) < (right.distance, right.steps, right.node)
+            (left.distance, left.hops, left.node) < (right.distance, right.hops, right.node)
         }
     }
 
@@ -28,7 +28,7 @@ struct FlowNetwork {
     private var outgoing: [[Int]]
     /// Node potentials, which keep the reduced cost of every residual arc non-negative.
     private var potentials: [Int]
-    private var steps: [Int] = []
+    private var hops: [Int] = []
 
     init(nodeCount: Int) {
         outgoing = Array(repeating: [], count: nodeCount)
@@ -56,25 +56,25 @@ struct FlowNetwork {
     /// Computes the cost and hop count of the shortest paths; returns `false` if the sink is unreachable.
     private mutating func findShortestPaths() -> Bool {
         var distances = [Int](repeating: .max, count: outgoing.count)
-        steps = distances
-        var open = Heap<Reached>()
+        hops = distances
+        var open = Heap<QueueEntry>()
         distances[Self.source] = 0
-        steps[Self.source] = 0
-        open.insert(Reached(distance: 0, steps: 0, node: Self.source))
+        hops[Self.source] = 0
+        open.insert(QueueEntry(distance: 0, hops: 0, node: Self.source))
         while let next = open.popMin(), next.node != Self.sink {
-            guard next.distance == distances[next.node], next.steps == steps[next.node] else {
+            guard next.distance == distances[next.node], next.hops == hops[next.node] else {
                 continue  // A stale heap entry.
             }
             for number in outgoing[next.node] where arcs[number].capacity > 0 {
                 let arc = arcs[number]
                 let distance =
                     next.distance + arc.cost + potentials[next.node] - potentials[arc.end]
-                guard (distance, next.steps + 1) < (distances[arc.end], steps[arc.end]) else {
+                guard (distance, next.hops + 1) < (distances[arc.end], hops[arc.end]) else {
                     continue
                 }
                 distances[arc.end] = distance
-                steps[arc.end] = next.steps + 1
-                open.insert(Reached(distance: distance, steps: next.steps + 1, node: arc.end))
+                hops[arc.end] = next.hops + 1
+                open.insert(QueueEntry(distance: distance, hops: next.hops + 1, node: arc.end))
             }
         }
         let farthest = distances[Self.sink]
@@ -110,7 +110,7 @@ struct FlowNetwork {
         while tried < outgoing[node].count {
             let number = outgoing[node][tried]
             let arc = arcs[number]
-            if arc.capacity > 0, steps[arc.end] == steps[node] + 1,
+            if arc.capacity > 0, hops[arc.end] == hops[node] + 1,
                 arc.cost + potentials[node] == potentials[arc.end]
             {
                 return number

@@ -49,7 +49,7 @@ struct UniformAssignment {
     private mutating func distribute(by network: AssignmentNetwork) {
         var pools = [[Int]](repeating: [], count: network.memberClassCount)
         for (bundleIndex, bundle) in network.bundles.enumerated() {
-            var kept = network.kept(of: bundleIndex)
+            var kept = network.retainedCounts(of: bundleIndex)
             var rest: [Int] = []
             for partition in bundle.partitions {
                 if let owner = current[partition], let left = kept[owner], left > 0 {
@@ -59,7 +59,7 @@ struct UniformAssignment {
                     rest.append(partition)
                 }
             }
-            for (memberClass, count) in network.taken(of: bundleIndex) {
+            for (memberClass, count) in network.movedCounts(of: bundleIndex) {
                 pools[memberClass] += rest.suffix(count)
                 rest.removeLast(count)
             }

@@ -112,8 +112,12 @@ extension Kafka.DeleteAcls.Request.Filter: ACLFilter {}
 
 extension ACLFilter {
     fileprivate func matches(_ rule: ACL) -> Bool {
-        func fits(_ wanted: Int8, _ code: Int8) -> Bool { wanted == ACLCode.any || wanted == code }
-        func fits(_ wanted: String?, _ text: String) -> Bool { wanted == nil || wanted == text }
+        func fits(_ requested: Int8, _ code: Int8) -> Bool {
+            requested == ACLCode.any || requested == code
+        }
+        func fits(_ requested: String?, _ text: String) -> Bool {
+            requested == nil || requested == text
+        }
         let scope = rule.scope
         let isInScope =
             patternTypeFilter == ACLCode.match

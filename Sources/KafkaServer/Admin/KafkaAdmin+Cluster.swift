@@ -21,7 +21,7 @@ extension KafkaAdmin {
         do throws(Failure) {
             switch (services.node, EndpointType(rawValue: request.endpointType)) {
             case (.broker(let broker), .broker?):
-                response.controllerID = broker.metadata.adminBroker?.rawValue ?? -1
+                response.controllerID = broker.metadata.advertisedController?.rawValue ?? -1
                 response.brokers = brokers(
                     includingFenced: request.includeFencedBrokers, for: caller)
             case (.controller(let quorum), .controller?):
@@ -127,7 +127,7 @@ extension KafkaAdmin {
         .Response.Broker]
     {
         let brokers = metadata.brokers.values.filter { includingFenced || !$0.fenced }
-        return brokers.sorted { $0.id < $1.id }.map { $0.seen(by: caller) }.map {
+        return brokers.sorted { $0.id < $1.id }.map { $0.advertised(to: caller) }.map {
             .init(
                 brokerID: $0.id.rawValue, host: $0.host, port: Int32(clamping: $0.port),
                 rack: $0.rack, isFenced: $0.fenced)
@@ -163,7 +163,7 @@ private enum EndpointType: Int8 {
 
 extension MetadataService {
     /// The broker that clients are given as the controller: any unfenced one, since all forward admin requests.
-    var adminBroker: NodeID? {
+    var advertisedController: NodeID? {
         let unfenced = metadata.current.brokers.values.filter { !$0.fenced }.map(\.id)
         return unfenced.contains(local) ? local : unfenced.min()
     }

@@ -314,7 +314,7 @@ extension KafkaAdmin {
             config.value.map { WireConfigAlteration(name: config.name, .set, $0) }
         }
         var others = Set((metadata.configs[resource] ?? [:]).keys)
-        if case .topic = resource { others.subtract(KafkaConfigView.ownTopicConfigs) }
+        if case .topic = resource { others.subtract(KafkaConfigView.millraceOnlyTopicConfigs) }
         if case .group = resource { others.formUnion(ShareGroupConfig.allCases.map(\.rawValue)) }
         others.subtract(
             changes.map { ConfigDefinition.named($0.name, for: resource)?.name ?? $0.name })

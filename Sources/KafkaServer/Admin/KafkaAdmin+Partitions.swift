@@ -159,12 +159,12 @@ extension KafkaAdmin {
     }
 
     private func reassignments(
-        of wanted: [Kafka.ListPartitionReassignments.Request.Topic]?, in image: MetadataImage
+        of requested: [Kafka.ListPartitionReassignments.Request.Topic]?, in image: MetadataImage
     ) -> [Kafka.ListPartitionReassignments.Response.Topic] {
         typealias Topic = Kafka.ListPartitionReassignments.Response.Topic
         var named: [String: Set<Int32>] = [:]
-        for topic in wanted ?? [] { named[topic.name, default: []].formUnion(topic.partitions) }
-        let names = wanted == nil ? Array(image.topicIDs.keys) : Array(named.keys)
+        for topic in requested ?? [] { named[topic.name, default: []].formUnion(topic.partitions) }
+        let names = requested == nil ? Array(image.topicIDs.keys) : Array(named.keys)
         return names.sorted().compactMap { name in
             guard let topic = image.topic(named: name) else { return nil }
             let numbers = named[name]

@@ -45,7 +45,7 @@ extension KafkaAdmin {
                 throw Failure(.invalidRequest, "the entity is listed twice; list it once")
             }
             // The active controller may run a release that does not know all kinds.
-            return try metadata.storable(entity.changes(entry.operations))
+            return try metadata.droppingUnsupportedQuotas(entity.changes(entry.operations))
         }
         return .init(
             entries: zip(request.entries, failures).map { entry, failure in

@@ -14,7 +14,7 @@ extension KafkaAdmin {
     ) async -> Kafka.DeleteTopics.Response {
         let named = request.topicNames.map { Kafka.DeleteTopics.Request.Topic(name: $0) }
         let quota = KafkaMutationQuota(
-            Kafka.DeleteTopics.self, context, usage: services.cluster.usage)
+            Kafka.DeleteTopics.self, context, quotaManager: services.cluster.quotaManager)
         var response = await delete(
             context.version >= 6 ? request.topics : named, within: quota, for: context.caller)
         response.throttleMilliseconds = quota.throttleMilliseconds
@@ -108,7 +108,7 @@ extension KafkaAdmin {
             return sum + max(0, Int(topic.partitionCount) - known.partitions.count)
         }
         let quota = KafkaMutationQuota(
-            Kafka.CreatePartitions.self, context, usage: services.cluster.usage)
+            Kafka.CreatePartitions.self, context, quotaManager: services.cluster.quotaManager)
         let limitError = Failure(partitionsInRequest: added)
         let repeated = request.topics.repeatedKeys { $0.name }
         for topic in request.topics.withoutRepetition(by: { $0.name }) where !Task.isCancelled {
@@ -204,12 +204,12 @@ extension Kafka.DescribeTopicPartitions.Response {
         operations: (String) -> Int32
     ) {
         self.init()
-        let wanted =
+        let requested =
             request.topics.isEmpty
             ? Set(image.topicIDs.keys) : Set(request.topics.map(\.name))
         let start = request.cursor
         var remaining = min(max(1, Int(request.responsePartitionLimit)), Self.maxPartitionsPerPage)
-        for name in wanted.sorted() where name >= start?.name ?? "" {
+        for name in requested.sorted() where name >= start?.name ?? "" {
             let allowed = operations(name)
             guard allowed & 1 << Int32(AccessOperation.describe.rawValue) != 0 else {
                 if !request.topics.isEmpty {

@@ -8,8 +8,8 @@ struct KafkaConfig {
         case topic = 1
         case broker = 2
         case clusterDefault = 3
-        case configuration = 4
-        case builtIn = 5
+        case staticBroker = 4
+        case defaultConfig = 5
         case logger = 6
         case group = 8
     }
@@ -39,7 +39,7 @@ struct KafkaConfig {
         typealias Config = Kafka.DescribeConfigs.Response.Result.Config
         var wire = Config(
             name: name, value: values.first?.value, readOnly: isReadOnly,
-            isDefault: values.first.map { $0.source == .builtIn } ?? true,
+            isDefault: values.first.map { $0.source == .defaultConfig } ?? true,
             configSource: values.first?.source.rawValue ?? -1, configType: type)
         if documentation { wire.documentation = self.documentation }
         if synonyms {

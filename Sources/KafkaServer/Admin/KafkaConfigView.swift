@@ -13,7 +13,7 @@ struct KafkaConfigView {
     /// The topic configs that Kafka lacks.
     ///
     /// They are described as read-only, because MirrorMaker skips those, and Kafka would reject a topic that has them.
-    static let ownTopicConfigs: Set<String> = [Settings.all.flushPolicy.name]
+    static let millraceOnlyTopicConfigs: Set<String> = [Settings.all.flushPolicy.name]
 
     /// The topic configs that only some versions of Kafka have.
     ///
@@ -58,7 +58,7 @@ struct KafkaConfigView {
                         ?? MetadataImage.minInSyncReplicas(forReplicas: proposed.replicas))
             }
             config.isReadOnly =
-                Self.ownTopicConfigs.contains(config.name)
+                Self.millraceOnlyTopicConfigs.contains(config.name)
                 || (Self.versionedTopicConfigs.contains(config.name) && config.values.count == 1)
             return config
         }
@@ -106,13 +106,14 @@ struct KafkaConfigView {
         var configs: [String: KafkaConfig] = [:]
         for (name, value) in derived {
             configs[name] = KafkaConfig(
-                name: name, values: [KafkaConfig.Value(name, value, .builtIn)], isReadOnly: true,
+                name: name, values: [KafkaConfig.Value(name, value, .defaultConfig)],
+                isReadOnly: true,
                 format: Int32(value) == nil ? .text("") : .integer(0...Int64(Int32.max)),
                 documentation: "Reported for Kafka's tools. It is not a setting of Millrace.")
         }
         for (name, value) in KeyStoreConfigs(node).values {
             configs[name] = KafkaConfig(
-                name: name, values: [KafkaConfig.Value(name, value, .configuration)],
+                name: name, values: [KafkaConfig.Value(name, value, .staticBroker)],
                 format: .text(""),
                 documentation: "Setting a location to its current value reloads the PEM files.")
         }
@@ -120,8 +121,8 @@ struct KafkaConfigView {
             let value =
                 origin == .builtIn
                 ? KafkaConfig.Value(
-                    key.name, derived[key.name] ?? (key.hasDefault ? text : nil), .builtIn)
-                : KafkaConfig.Value(key.name, text, .configuration)
+                    key.name, derived[key.name] ?? (key.hasDefault ? text : nil), .defaultConfig)
+                : KafkaConfig.Value(key.name, text, .staticBroker)
             configs[key.name] = KafkaConfig(
                 name: key.name, values: [value], isReadOnly: true, format: key.values,
                 documentation: key.documentation)
@@ -130,7 +131,7 @@ struct KafkaConfigView {
             guard let name = definition.brokerName else { continue }
             let fallback =
                 configs.removeValue(forKey: definition.nodeKey ?? name)?.values
-                ?? [KafkaConfig.Value(name, definition.defaultValue, .builtIn)]
+                ?? [KafkaConfig.Value(name, definition.defaultValue, .defaultConfig)]
             configs[name] = KafkaConfig(
                 name: name, values: dynamicDefaults(of: definition) + fallback,
                 format: definition.values, documentation: definition.documentation)
@@ -151,7 +152,7 @@ struct KafkaConfigView {
             KafkaConfig.Value(
                 definition.brokerName ?? definition.name,
                 image.defaultValue(of: definition, for: resource, node: node),
-                isStatic ? .configuration : .builtIn))
+                isStatic ? .staticBroker : .defaultConfig))
         return KafkaConfig(
             name: definition.name, values: values, format: definition.values,
             documentation: definition.documentation)

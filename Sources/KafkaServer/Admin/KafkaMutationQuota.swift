@@ -8,14 +8,14 @@ import NodeCore
 /// Newer versions get an error for each topic beyond the quota. Older clients would not retry it, so their requests
 /// are delayed instead.
 struct KafkaMutationQuota {
-    private let usage: ClientQuotaManager
+    private let quotaManager: ClientQuotaManager
     private let caller: Caller
-    private let rejects: Bool
+    private let rejectsOverQuota: Bool
 
-    init(_ api: (some KafkaAPI).Type, _ context: KafkaContext, usage: ClientQuotaManager) {
-        self.usage = usage
+    init(_ api: (some KafkaAPI).Type, _ context: KafkaContext, quotaManager: ClientQuotaManager) {
+        self.quotaManager = quotaManager
         caller = context.caller
-        rejects = context.version >= Self.firstRejectingVersion(ofAPI: api.key)
+        rejectsOverQuota = context.version >= Self.firstRejectingVersion(ofAPI: api.key)
     }
 
     /// Whether the request waits for the quota before it starts.
@@ -34,10 +34,10 @@ struct KafkaMutationQuota {
 
     /// - Throws: `THROTTLING_QUOTA_EXCEEDED` if the next topic must not be changed yet.
     func check() throws(Failure) {
-        if rejects { try usage.checkMutationQuota(of: caller) }
+        if rejectsOverQuota { try quotaManager.checkMutationQuota(of: caller) }
     }
 
     var throttleMilliseconds: Int32 {
-        Int32(clamping: usage.throttle(.mutations, of: caller)?.wait.milliseconds ?? 0)
+        Int32(clamping: quotaManager.throttle(.mutations, of: caller)?.wait.milliseconds ?? 0)
     }
 }

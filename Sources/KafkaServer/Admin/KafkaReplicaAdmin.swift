@@ -13,7 +13,7 @@ struct KafkaReplicaAdmin: Sendable {
     func describeLogDirs(
         _ request: Kafka.DescribeLogDirs.Request, for call: KafkaCall<Kafka.DescribeLogDirs>
     ) {
-        let wanted = request.topics.map { topics in
+        let requested = request.topics.map { topics in
             Set(
                 topics.flatMap { topic in
                     topic.partitions.map { PartitionName(topic: topic.name, partition: $0) }
@@ -26,7 +26,7 @@ struct KafkaReplicaAdmin: Sendable {
                 case .success(let description):
                     let results = description.directories.map { directory in
                         Kafka.DescribeLogDirs.Response.Result(
-                            directory, where: { wanted?.contains($0) ?? true })
+                            directory, where: { requested?.contains($0) ?? true })
                     }
                     call.respond(Kafka.DescribeLogDirs.Response(results: results))
                 case .failure(let failure):

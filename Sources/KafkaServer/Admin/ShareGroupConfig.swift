@@ -36,7 +36,7 @@ enum ShareGroupConfig: String, CaseIterable {
     ///   - isSet: whether to describe even the default value as the group's own.
     func entry(for settings: WireQueueSettings?, isSet: Bool) -> KafkaConfig {
         let fallback = value(in: ShareGroupService.defaultSettings)
-        var values = [KafkaConfig.Value(rawValue, fallback, .builtIn)]
+        var values = [KafkaConfig.Value(rawValue, fallback, .defaultConfig)]
         let own = settings.map(value) ?? fallback
         if isSet || own != fallback {
             values.insert(KafkaConfig.Value(rawValue, own, .group), at: 0)

@@ -11,7 +11,7 @@ final class GroupResponseBudget: Sendable {
 
     private let account: MemoryAccount
     // A lock, because coordinators live on all event loops.
-    private let state = Mutex<(bytes: Int, shares: [MemoryBudget.Reservation])>((0, []))
+    private let state = Mutex<(bytes: Int, reservations: [MemoryBudget.Reservation])>((0, []))
 
     init(_ account: MemoryAccount) { self.account = account }
 
@@ -24,21 +24,21 @@ final class GroupResponseBudget: Sendable {
             return state.bytes
         }
         guard before + bytes > MemoryBudget.maxUnreservedBytes else { return }
-        guard before < Self.maxBytes, let share = account.reserve(response: bytes) else {
+        guard before < Self.maxBytes, let reservation = account.reserve(response: bytes) else {
             throw Failure(
                 .coordinatorLoadInProgress,
                 "the response is too large to include this group; retry with fewer groups")
         }
-        state.withLock { $0.shares.append(share) }
+        state.withLock { $0.reservations.append(reservation) }
     }
 
     /// Returns the memory, so that the response can take it.
     func release() {
         // Releasing a reservation may run the callbacks of waiting reads, which must not happen under the lock.
-        let shares = state.withLock { state in
-            defer { state.shares = [] }
-            return state.shares
+        let reservations = state.withLock { state in
+            defer { state.reservations = [] }
+            return state.reservations
         }
-        _ = consume shares
+        _ = consume reservations
     }
 }

@@ -90,7 +90,7 @@ extension KafkaGroups {
             }
         }
         groups.listLocal(
-            whole.step { (partitions: [GroupService.LocalGroups]) throws(Failure) in
+            whole.chainedCall { (partitions: [GroupService.LocalGroups]) throws(Failure) in
                 var all: [Listed] = []
                 for partition in partitions {
                     all += try partition.summaries.get().map { Listed($0) }
@@ -112,11 +112,11 @@ extension KafkaGroups {
         }
         groups.serveAllLocally(.administer, names, parts) { index, partition, part in
             let name = names[index]
-            let found: ServiceCall<Bool> = part.step { (isConsumerGroup: Bool) in
+            let found: ServiceCall<Bool> = part.chainedCall { (isConsumerGroup: Bool) in
                 guard isConsumerGroup else {
                     return shareGroups.delete(name, part.converting { (_: Void) in .done })
                 }
-                let isShareGroup: ServiceCall<Bool> = part.part { result in
+                let isShareGroup: ServiceCall<Bool> = part.childCall { result in
                     // As in Kafka, the deletion needs neither the share coordinator nor permission to describe.
                     guard case .success(true) = result else {
                         return partition.perform(part) { .deleteGroup(name, $0) }

@@ -17,13 +17,13 @@ extension KafkaGroups {
     ) {
         typealias Response = Kafka.OffsetCommit.Response
         let image = metadata
-        let known = request.topics.map {
+        let topicIDs = request.topics.map {
             groups.topic(
                 TopicReference(name: $0.name, id: $0.topicID), in: image, for: .consume,
                 of: call.caller)
         }
         var entries: [OffsetCommitRequest.Entry] = []
-        for (topic, id) in zip(request.topics, known) {
+        for (topic, id) in zip(request.topics, topicIDs) {
             guard case .success(let id) = id else { continue }
             entries += topic.partitions.map { OffsetCommitRequest.Entry($0, of: id) }
         }
@@ -38,7 +38,7 @@ extension KafkaGroups {
             var errors = PartitionErrors(result)
             call.respond(
                 Response(
-                    topics: zip(request.topics, known).map { topic, id in
+                    topics: zip(request.topics, topicIDs).map { topic, id in
                         Response.Topic(
                             name: topic.name, topicID: topic.topicID,
                             partitions: topic.partitions.map { partition in
@@ -55,22 +55,22 @@ extension KafkaGroups {
     ) {
         typealias Response = Kafka.TxnOffsetCommit.Response
         let image = metadata
-        let known = request.topics.map {
+        let topicIDs = request.topics.map {
             groups.topic(TopicReference(name: $0.name), in: image, for: .consume, of: call.caller)
         }
         var entries: [OffsetCommitRequest.Entry] = []
-        for (topic, id) in zip(request.topics, known) {
+        for (topic, id) in zip(request.topics, topicIDs) {
             guard case .success(let id) = id else { continue }
             entries += topic.partitions.map {
                 OffsetCommitRequest.Entry(
                     partition: TopicPartition(topic: id, partition: $0.partition),
                     offset: Offset($0.offset),
-                    leaderEpoch: LeaderEpoch(known: $0.leaderEpoch), metadata: $0.metadata ?? "")
+                    leaderEpoch: LeaderEpoch(ifKnown: $0.leaderEpoch), metadata: $0.metadata ?? "")
             }
         }
         let serviceCall: ServiceCall<GroupResponse> = call.forService { result in
             var errors = PartitionErrors(result)
-            let topics = zip(request.topics, known).map { topic, id in
+            let topics = zip(request.topics, topicIDs).map { topic, id in
                 Response.Topic(
                     name: topic.name,
                     partitions: topic.partitions.map { partition in
@@ -103,12 +103,12 @@ extension KafkaGroups {
     ) {
         typealias Response = Kafka.OffsetDelete.Response
         let image = metadata
-        let known = request.topics.map {
+        let topicIDs = request.topics.map {
             groups.topic(
                 TopicReference(name: $0.name), in: image, for: .administer, of: call.caller)
         }
         var partitions: [TopicPartition] = []
-        for (topic, id) in zip(request.topics, known) {
+        for (topic, id) in zip(request.topics, topicIDs) {
             guard case .success(let id) = id else { continue }
             partitions += topic.partitions.map {
                 TopicPartition(topic: id, partition: $0.partition)
@@ -121,7 +121,7 @@ extension KafkaGroups {
             var errors = PartitionErrors(result)
             call.respond(
                 Response(
-                    topics: zip(request.topics, known).map { topic, id in
+                    topics: zip(request.topics, topicIDs).map { topic, id in
                         Response.Topic(
                             name: topic.name,
                             partitions: topic.partitions.map { partition in
@@ -141,15 +141,15 @@ extension KafkaGroups {
     ) {
         typealias Response = Kafka.OffsetFetch.Response
         let isSingle = call.version < 8
-        let wanted =
+        let requested =
             isSingle
-            ? [Kafka.OffsetFetch.Request.Group(earlier: request)]
+            ? [Kafka.OffsetFetch.Request.Group(legacy: request)]
             : request.groups.withoutRepetition { $0.groupID }
         let image = metadata
         let budget = GroupResponseBudget(call.exchange.memory)
         let parts: ServiceCall<[Result<GroupPositions, Failure>]> = call.forService { result in
             budget.release()
-            let results = zip(wanted, (try? result.get()) ?? []).map {
+            let results = zip(requested, (try? result.get()) ?? []).map {
                 Response.Group(to: $0, $1, visibility: groups.visibility(for: call.caller)) {
                     groups.topic($0, in: image, for: .describe, of: call.caller)
                 }
@@ -157,11 +157,12 @@ extension KafkaGroups {
             guard isSingle else { return call.respond(Response(groups: results)) }
             call.respond(
                 Response(
-                    topics: results.flatMap(\.topics).map { Response.Topic(earlier: $0) },
+                    topics: results.flatMap(\.topics).map { Response.Topic(legacy: $0) },
                     error: results.first?.error))
         }
-        groups.serveAllLocally(.describe, wanted.map(\.groupID), parts) { index, partition, part in
-            let group = wanted[index]
+        groups.serveAllLocally(.describe, requested.map(\.groupID), parts) {
+            index, partition, part in
+            let group = requested[index]
             partition.read(part) { coordinator throws(Failure) in
                 // Only KIP-848 members send a member id and epoch.
                 if let member = group.memberID, group.memberEpoch >= 0 {
@@ -190,17 +191,17 @@ private struct GroupPositions: Sendable {
 
 /// Iterates over the errors of a request's partitions, in request order.
 private struct PartitionErrors {
-    private let all: ErrorCode?
+    private let requestError: ErrorCode?
     private var rest: ArraySlice<Failure?> = []
 
     init(_ result: Result<GroupResponse, Failure>) {
-        all = result.groupError
+        requestError = result.groupError
         if case .success(.committed(let errors)) = result { rest = errors[...] }
     }
 
     /// - Parameter topic: a failure if the topic's partitions were not sent to the coordinator.
     mutating func next(of topic: Result<TopicID, Failure>) -> ErrorCode? {
-        if let all { return all }
+        if let requestError { return requestError }
         if case .failure(let failure) = topic { return failure.kafkaCode }
         return (rest.popFirst() ?? nil)?.groupCode
     }
@@ -211,14 +212,14 @@ extension OffsetCommitRequest.Entry {
         self.init(
             partition: TopicPartition(topic: topic, partition: partition.partition),
             offset: Offset(partition.offset),
-            leaderEpoch: LeaderEpoch(known: partition.leaderEpoch),
+            leaderEpoch: LeaderEpoch(ifKnown: partition.leaderEpoch),
             metadata: partition.metadata ?? "")
     }
 }
 
 extension Kafka.OffsetFetch.Request.Group {
     /// The only group of a request before version 8.
-    fileprivate init(earlier request: Kafka.OffsetFetch.Request) {
+    fileprivate init(legacy request: Kafka.OffsetFetch.Request) {
         self.init(
             groupID: request.groupID,
             topics: request.topics?.map { Topic(name: $0.name, partitions: $0.partitions) })
@@ -228,15 +229,15 @@ extension Kafka.OffsetFetch.Request.Group {
 extension Kafka.OffsetFetch.Response.Group {
     /// - Parameter lookUp: authorizes a topic that the request names, and returns its id.
     fileprivate init(
-        to wanted: Kafka.OffsetFetch.Request.Group, _ result: Result<GroupPositions, Failure>,
+        to requested: Kafka.OffsetFetch.Request.Group, _ result: Result<GroupPositions, Failure>,
         visibility: Visibility, lookUp: (TopicReference) -> Result<TopicID, Failure>
     ) {
-        self.init(groupID: wanted.groupID)
+        self.init(groupID: requested.groupID)
         switch result {
         case .failure(let failure):
             error = failure.groupCode
             // Version 1 has no top-level error field.
-            topics = (wanted.topics ?? []).map { topic in
+            topics = (requested.topics ?? []).map { topic in
                 Topic(
                     name: topic.name, topicID: topic.topicID,
                     partitions: topic.partitions.map {
@@ -247,7 +248,7 @@ extension Kafka.OffsetFetch.Response.Group {
             let (committed, unstable) = (positions.committed, positions.unstable)
             let known = Dictionary(
                 committed.map { ($0.partition, $0) }, uniquingKeysWith: { $1 })
-            guard let topics = wanted.topics else {
+            guard let topics = requested.topics else {
                 let visible = visibility.filter(committed) { .topic($0.topicName) }
                 self.topics = visible.map(\.partition).byTopic.map { id, partitions in
                     let all = partitions.compactMap {
@@ -309,7 +310,7 @@ extension Kafka.OffsetFetch.Response.Group.Topic.Partition {
 
 extension Kafka.OffsetFetch.Response.Topic {
     /// Converts a topic to the layout before version 8.
-    fileprivate init(earlier topic: Kafka.OffsetFetch.Response.Group.Topic) {
+    fileprivate init(legacy topic: Kafka.OffsetFetch.Response.Group.Topic) {
         self.init(
             name: topic.name,
             partitions: topic.partitions.map {

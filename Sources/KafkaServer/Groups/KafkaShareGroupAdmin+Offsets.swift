@@ -11,18 +11,19 @@ import SwiftProtobuf
 /// `DescribeShareGroupOffsets`, `AlterShareGroupOffsets` and `DeleteShareGroupOffsets`.
 extension KafkaShareGroupAdmin {
     private typealias Offsets = Kafka.DescribeShareGroupOffsets.Response.Group
-    private typealias WantedTopic = Kafka.DescribeShareGroupOffsets.Request.Group.Topic
+    private typealias RequestedTopic = Kafka.DescribeShareGroupOffsets.Request.Group.Topic
 
     /// Returns start offsets and lag (KIP-1226); an unknown group or partition has none, which is not an error.
     func describeOffsets(
         _ request: Kafka.DescribeShareGroupOffsets.Request,
         for call: KafkaCall<Kafka.DescribeShareGroupOffsets>
     ) {
-        let wanted = request.groups.withoutRepetition { $0.groupID }
+        let requested = request.groups.withoutRepetition { $0.groupID }
         let budget = GroupResponseBudget(call.exchange.memory)
         let parts: ServiceCall<[Result<[Offsets.Topic], Failure>]> = call.forService { result in
             budget.release()
-            let described = zip(wanted, (try? result.get()) ?? []).map { group, result -> Offsets in
+            let described = zip(requested, (try? result.get()) ?? []).map {
+                group, result -> Offsets in
                 switch result {
                 case .success(let topics): Offsets(groupID: group.groupID, topics: topics)
                 case .failure(let error):
@@ -32,32 +33,34 @@ extension KafkaShareGroupAdmin {
             }
             call.respond(.init(groups: described))
         }
-        parts.performParts(count: wanted.count, batchSize: Self.groupsPerBatch) { index, part in
-            fetchState(of: wanted[index].groupID, for: part) { state throws(Failure) in
-                let known = state?.partitions ?? []
-                try budget.admit(known.count * RequestCost.bytesPerElement)
-                describeOffsets(known, of: wanted[index].topics, part)
+        parts.performParts(count: requested.count, batchSize: Self.groupsPerBatch) { index, part in
+            fetchState(of: requested[index].groupID, for: part) { state throws(Failure) in
+                let partitionStates = state?.partitions ?? []
+                try budget.admit(partitionStates.count * RequestCost.bytesPerElement)
+                describeOffsets(partitionStates, of: requested[index].topics, part)
             }
         }
     }
 
-    /// - Parameter wanted: `nil` for all of `known`.
+    /// - Parameter requested: `nil` for all of `partitionStates`.
     private func describeOffsets(
-        _ known: [WireQueuePartitionDescription], of wanted: [WantedTopic]?,
+        _ partitionStates: [WireQueuePartitionDescription], of requested: [RequestedTopic]?,
         _ call: ServiceCall<[Offsets.Topic]>
     ) {
-        let names = known.map { PartitionName(topic: $0.topic, partition: $0.partition) }
+        let names = partitionStates.map { PartitionName(topic: $0.topic, partition: $0.partition) }
         let all = Dictionary(grouping: names, by: \.topic).sorted { $0.key < $1.key }
-            .map { WantedTopic(name: $0.key, partitions: $0.value.map(\.partition)) }
-        let ends: ServiceCall<[Result<OffsetOutcome, Failure>]> = call.part(mayBeForwarded: true) {
+            .map { RequestedTopic(name: $0.key, partitions: $0.value.map(\.partition)) }
+        let ends: ServiceCall<[Result<OffsetOutcome, Failure>]> = call.childCall(
+            mayBeForwarded: true
+        ) {
             result in
             let image = service.image
             var found: [PartitionName: Offsets.Topic.Partition] = [:]
             for (index, end) in ((try? result.get()) ?? []).enumerated() {
                 found[names[index]] = Offsets.Topic.Partition(
-                    known[index], end: try? end.get().offset, in: image)
+                    partitionStates[index], end: try? end.get().offset, in: image)
             }
-            let topics = (wanted ?? all).map { topic -> Offsets.Topic in
+            let topics = (requested ?? all).map { topic -> Offsets.Topic in
                 let id = groups.topic(
                     TopicReference(name: topic.name), in: image, for: .describe, of: call.caller)
                 let error = id.errorCode == .unknownTopicOrPartition ? nil : id.errorCode
@@ -87,7 +90,7 @@ extension KafkaShareGroupAdmin {
             }
         }
         do throws(Failure) {
-            try admitChange(.consume, of: request.groupID, whole)
+            try authorizeEmptyGroupChange(.consume, of: request.groupID, whole)
         } catch {
             return whole.fail(error)
         }
@@ -97,16 +100,16 @@ extension KafkaShareGroupAdmin {
             let found = groups.topic(
                 TopicReference(name: topic.name), in: image, for: .consume, of: call.caller)
             var result = Topic(name: topic.name, topicID: (try? found.get()) ?? .zero)
-            for wanted in topic.partitions {
-                let id = TopicPartition(topic: result.topicID, partition: wanted.partition)
+            for requested in topic.partitions {
+                let id = TopicPartition(topic: result.topicID, partition: requested.partition)
                 let error =
                     found.errorCode ?? (image.partition(id) == nil ? .unknownTopicOrPartition : nil)
-                result.partitions.append(.init(partition: wanted.partition, error: error))
+                result.partitions.append(.init(partition: requested.partition, error: error))
                 guard error == nil else { continue }
                 change.offsets.append(
                     .with {
                         ($0.topic, $0.partition, $0.startOffset) = (
-                            topic.name, wanted.partition, wanted.startOffset
+                            topic.name, requested.partition, requested.startOffset
                         )
                     })
             }
@@ -115,7 +118,8 @@ extension KafkaShareGroupAdmin {
         guard !change.offsets.isEmpty else { return whole.succeed(topics) }
         service.alterOffsets(
             change,
-            whole.part(mayBeForwarded: true) { result in whole.complete(result.map { _ in topics })
+            whole.childCall(mayBeForwarded: true) { result in
+                whole.complete(result.map { _ in topics })
             })
     }
 
@@ -132,7 +136,7 @@ extension KafkaShareGroupAdmin {
             }
         }
         do throws(Failure) {
-            try admitChange(.administer, of: request.groupID, whole)
+            try authorizeEmptyGroupChange(.administer, of: request.groupID, whole)
         } catch {
             return whole.fail(error)
         }
@@ -146,7 +150,8 @@ extension KafkaShareGroupAdmin {
         change.topics = topics.filter { $0.error == nil }.map(\.name)
         service.deleteOffsets(
             change,
-            whole.part(mayBeForwarded: true) { result in whole.complete(result.map { _ in topics })
+            whole.childCall(mayBeForwarded: true) { result in
+                whole.complete(result.map { _ in topics })
             })
     }
 }

@@ -31,7 +31,7 @@ struct KafkaShareGroupAdmin: Sendable {
         of group: String, for call: ServiceCall<some Sendable>,
         then next: @escaping (WireQueueDescription?) throws(Failure) -> Void
     ) {
-        let found: ServiceCall<WireQueueDescription?> = call.step(next)
+        let found: ServiceCall<WireQueueDescription?> = call.chainedCall(next)
         do throws(Failure) {
             try service.authorize(GroupAccess(.describe, group), of: call.caller)
         } catch {
@@ -40,7 +40,7 @@ struct KafkaShareGroupAdmin: Sendable {
         guard service.coordinators.hasTopic else { return found.succeed(nil) }
         service.describe(
             WireDescribeQueueRequest.with { $0.group = group },
-            found.part(mayBeForwarded: true) { result in
+            found.childCall(mayBeForwarded: true) { result in
                 switch result {
                 case .success(let state): found.succeed(state)
                 case .failure(let error) where error.code == .groupIDNotFound: found.succeed(nil)
@@ -52,11 +52,11 @@ struct KafkaShareGroupAdmin: Sendable {
     /// Authorizes a change that needs a group without members.
     ///
     /// The group's coordinator also checks for consumers that hold or wait for records.
-    func admitChange(
+    func authorizeEmptyGroupChange(
         _ operation: GroupOperation, of group: String, _ call: ServiceCall<some Sendable>
     ) throws(Failure) {
         try service.authorize(GroupAccess(operation, group), of: call.caller)
-        try groups.coordinators.checkNotElsewhere(group)
+        try groups.coordinators.checkNoRemoteCoordinator(group)
         let count = consumers.activeMembers(of: group, now: call.eventLoop.now).count
         guard count == 0 else {
             throw Failure(.nonEmptyGroup, "group '\(group)' has \(count) members; stop them first")
@@ -95,7 +95,7 @@ struct KafkaShareGroupAdmin: Sendable {
         _ name: String, _ state: WireQueueDescription?, within budget: GroupResponseBudget,
         for call: ServiceCall<Described>
     ) throws(Failure) -> Described {
-        try groups.coordinators.checkNotElsewhere(name)
+        try groups.coordinators.checkNoRemoteCoordinator(name)
         var members = consumers.activeMembers(of: name, now: call.eventLoop.now)
         guard state != nil || !members.isEmpty else { throw Self.notFound(name) }
         try groups.authorize(disclosureOf: members.values.flatMap(\.topics), to: call.caller)
@@ -135,11 +135,12 @@ struct KafkaShareGroupAdmin: Sendable {
 
     func delete(_ group: String, _ call: ServiceCall<Void>) {
         do throws(Failure) {
-            try admitChange(.administer, of: group, call)
+            try authorizeEmptyGroupChange(.administer, of: group, call)
             guard service.coordinators.hasTopic else { throw Self.notFound(group) }
             service.delete(
                 WireDeleteQueueRequest.with { $0.group = group },
-                call.part(mayBeForwarded: true) { result in call.complete(result.map { _ in }) })
+                call.childCall(mayBeForwarded: true) { result in call.complete(result.map { _ in })
+                })
         } catch {
             call.fail(error)
         }

@@ -65,7 +65,7 @@ struct KafkaShareGroups: Sendable {
         }
     }
 
-    private func admit(
+    private func authorizeMember(
         _ group: String?, _ member: String?, to operation: GroupOperation = .consume,
         of caller: Caller
     ) throws(Failure) -> (String, String) {
@@ -86,7 +86,7 @@ struct KafkaShareGroups: Sendable {
     private func heartbeat(
         _ request: Kafka.ShareGroupHeartbeat.Request, for call: KafkaCall<Kafka.ShareGroupHeartbeat>
     ) throws(Failure) -> Kafka.ShareGroupHeartbeat.Response {
-        let (group, id) = try admit(
+        let (group, id) = try authorizeMember(
             request.groupID, request.memberID, to: .membership, of: call.caller)
         let topics = request.subscribedTopicNames
         guard
@@ -101,15 +101,15 @@ struct KafkaShareGroups: Sendable {
         try service.authorize(
             GroupAccess(.membership, group, topics: topics ?? []), of: call.caller)
         // Admin clients expect the members at the broker that FindCoordinator names. A member may leave anywhere.
-        if request.memberEpoch >= 0 { try groups.coordinators.checkNotElsewhere(group) }
+        if request.memberEpoch >= 0 { try groups.coordinators.checkNoRemoteCoordinator(group) }
         let (image, visibility) = (service.image, service.visibility(for: call.caller))
         return try members.update(.init(group: group, member: id), now: call.eventLoop.now) {
-            known throws(Failure) in
+            stored throws(Failure) in
             var response = Kafka.ShareGroupHeartbeat.Response(
                 memberID: id, memberEpoch: -1, heartbeatIntervalMilliseconds: 2_000)
-            if request.memberEpoch <= 0 { known = request.memberEpoch == 0 ? Member() : nil }
+            if request.memberEpoch <= 0 { stored = request.memberEpoch == 0 ? Member() : nil }
             guard request.memberEpoch >= 0 else { return response }
-            guard var member = known else {
+            guard var member = stored else {
                 throw Failure(.unknownMemberID, "this broker does not know the member; join again")
             }
             (member.client, member.rack) = (
@@ -135,7 +135,7 @@ struct KafkaShareGroups: Sendable {
                     })
             }
             response.memberEpoch = member.epoch
-            known = member
+            stored = member
             return response
         }
     }
@@ -143,13 +143,13 @@ struct KafkaShareGroups: Sendable {
     // MARK: Sessions
 
     /// Applies a request to its share session, and returns the session's partitions.
-    private func advance(
+    private func updateSession(
         _ group: String, _ member: String, epoch: Int32, adding: [TopicPartition] = [],
         removing: [TopicPartition] = [], now: NIODeadline
     ) throws(Failure) -> Set<TopicPartition> {
         try sessions.update(.init(group: group, member: member), now: now) {
-            known throws(Failure) in
-            guard var session = epoch == 0 ? Session() : known else {
+            stored throws(Failure) in
+            guard var session = epoch == 0 ? Session() : stored else {
                 throw Failure(
                     .shareSessionNotFound, "the member has no share session here; open one")
             }
@@ -163,7 +163,7 @@ struct KafkaShareGroups: Sendable {
             guard session.partitions.count <= Self.maxCount else {
                 throw Failure(.invalidRequest, "a session has at most \(Self.maxCount) partitions")
             }
-            known = epoch == -1 ? nil : session
+            stored = epoch == -1 ? nil : session
             return session.partitions
         }
     }
@@ -173,7 +173,7 @@ struct KafkaShareGroups: Sendable {
     /// Sends acknowledgements to the coordinator, and calls `next` with the failures by partition.
     private func acknowledge(
         _ all: [Acknowledgement], _ group: String, _ member: String,
-        leaving released: Set<TopicPartition>,
+        releasing released: Set<TopicPartition>,
         for call: ServiceCall<some Sendable>,
         then next: @escaping ([TopicPartition: Failure]) -> Void
     ) {
@@ -232,7 +232,7 @@ struct KafkaShareGroups: Sendable {
         guard !partitions.isEmpty || !released.isEmpty else { return next(failures) }
         service.acknowledge(
             request,
-            call.part(mayBeForwarded: true) { result in
+            call.childCall(mayBeForwarded: true) { result in
                 switch result {
                 case .failure(let error):
                     for partition in partitions { failures[partition] = error.forShareConsumer }
@@ -258,8 +258,9 @@ struct KafkaShareGroups: Sendable {
             }
         }
         do throws(Failure) {
-            let (group, member) = try admit(request.groupID, request.memberID, of: call.caller)
-            let wanted = try advance(
+            let (group, member) = try authorizeMember(
+                request.groupID, request.memberID, of: call.caller)
+            let sessionPartitions = try updateSession(
                 group, member, epoch: request.sessionEpoch, now: call.eventLoop.now)
             let all = request.topics.flatMap { topic in
                 topic.partitions.flatMap { partition in
@@ -272,7 +273,7 @@ struct KafkaShareGroups: Sendable {
                 }
             }
             acknowledge(
-                all, group, member, leaving: request.sessionEpoch == -1 ? wanted : [],
+                all, group, member, releasing: request.sessionEpoch == -1 ? sessionPartitions : [],
                 for: serviceCall
             ) { failures in
                 let topics = request.topics.map { topic in
@@ -316,14 +317,15 @@ struct KafkaShareGroups: Sendable {
             }
         }
         do throws(Failure) {
-            let (group, member) = try admit(request.groupID, request.memberID, of: call.caller)
-            let wanted = try advance(
+            let (group, member) = try authorizeMember(
+                request.groupID, request.memberID, of: call.caller)
+            let sessionPartitions = try updateSession(
                 group, member, epoch: request.sessionEpoch, adding: named,
                 removing: request.forgottenTopics.flatMap { topic in
                     topic.partitions.map { TopicPartition(topic: topic.topicID, partition: $0) }
                 }, now: call.eventLoop.now)
             acknowledge(
-                all, group, member, leaving: request.sessionEpoch == -1 ? wanted : [],
+                all, group, member, releasing: request.sessionEpoch == -1 ? sessionPartitions : [],
                 for: serviceCall
             ) { failures in
                 var builder = ShareFetchResponseBuilder()
@@ -339,7 +341,7 @@ struct KafkaShareGroups: Sendable {
                 acquire.maxWaitMs = request.maxWaitMilliseconds
                 // Kafka's default; the group's settings override it.
                 acquire.start = .latest
-                self.acquire(acquire, from: wanted, into: builder, serviceCall)
+                self.acquire(acquire, from: sessionPartitions, into: builder, serviceCall)
             }
         } catch {
             serviceCall.fail(error)
@@ -347,13 +349,13 @@ struct KafkaShareGroups: Sendable {
     }
 
     private func acquire(
-        _ request: WireAcquireRequest, from wanted: Set<TopicPartition>,
+        _ request: WireAcquireRequest, from sessionPartitions: Set<TopicPartition>,
         into initial: ShareFetchResponseBuilder,
         _ call: ServiceCall<ShareFetchResponseBuilder>
     ) {
         let image = service.image
         var (request, builder, requested) = (request, initial, [TopicPartition]())
-        for id in wanted.sorted() {
+        for id in sessionPartitions.sorted() {
             let topic: TopicImage
             switch service.topic(id.topic, in: image, for: call.caller) {
             case .success(let found): topic = found
@@ -372,7 +374,7 @@ struct KafkaShareGroups: Sendable {
         guard !requested.isEmpty else { return call.succeed(builder) }
         service.acquire(
             request,
-            call.part(mayBeForwarded: true) { result in
+            call.childCall(mayBeForwarded: true) { result in
                 switch result {
                 case .success(let acquired):
                     builder.add(acquired, in: image)

@@ -145,7 +145,7 @@ package struct DevCommand: AsyncParsableCommand {
         try plan.checkPorts()
         let resumed = try plan.prepare()
         // Report unusable credential files and ignored settings here, because a container shows no node's log.
-        let configuration = try plan.firstConfiguration()
+        let configuration = try plan.firstNodeConfiguration()
         _ = try CallCredentials(ofNode: configuration)
         for notice in configuration.notices { printError("millrace: \(notice)") }
         var supervisor = DevSupervisor(

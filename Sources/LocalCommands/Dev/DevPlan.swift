@@ -79,7 +79,7 @@ struct DevPlan {
     /// Loads the first node's configuration, whose security settings all nodes share.
     ///
     /// Call `prepare` first.
-    func firstConfiguration() throws -> NodeConfiguration {
+    func firstNodeConfiguration() throws -> NodeConfiguration {
         try NodeConfiguration.load(
             file: nodes.first?.configurationPath, environment: processEnvironment(), overrides: [])
     }

@@ -22,7 +22,7 @@ struct DevReadiness {
     func waitUntilReady() async {
         let logger = Logger(label: "dev") { _ in SwiftLogNoOpLogHandler() }
         let credentials =
-            (try? CallCredentials(ofNode: try plan.firstConfiguration())) ?? CallCredentials()
+            (try? CallCredentials(ofNode: try plan.firstNodeConfiguration())) ?? CallCredentials()
         let clients = plan.controllers.map { node in
             RPCClient(
                 host: DevNetwork.loopback, port: node.port,

@@ -51,12 +51,12 @@ struct DevSupervisor {
     private static let shutdownTimeout: Duration = .seconds(20)
 
     /// The interval between log size checks.
-    private static let logInterval: Duration = .seconds(10)
+    private static let logRotationInterval: Duration = .seconds(10)
 
     private let executable = ChildProcess.ownExecutable()
     private var pids: [Int32: pid_t] = [:]
     /// The number of consecutive restarts of each node.
-    private var restarts: [Int32: Int] = [:]
+    private var restartCounts: [Int32: Int] = [:]
     private var startTimes: [Int32: MonotonicTime] = [:]
     /// A node that has run this long counts as stable, which resets its restart backoff.
     private static let stableUptime: Duration = .seconds(2)
@@ -128,7 +128,7 @@ struct DevSupervisor {
                 announce("Still waiting for \(what)")
             case .ready(let observers):
                 isReady = true
-                restarts = [:]
+                restartCounts = [:]
                 printWelcome(observers)
                 if output == .json {
                     StandardOutput.announce(DevClusterFile.json(plan, pids: pids).text())
@@ -146,7 +146,7 @@ struct DevSupervisor {
                 announce("\(error)")
             }
         }
-        events.yield(.rotateLogs, after: Self.logInterval)
+        events.yield(.rotateLogs, after: Self.logRotationInterval)
     }
 
     private mutating func scheduleRestart(of node: DevPlan.Node, isReady: Bool) throws {
@@ -158,13 +158,13 @@ struct DevSupervisor {
             return
         }
         if let start = startTimes[node.id], SystemClock.now - start > Self.stableUptime {
-            restarts[node.id] = 0
+            restartCounts[node.id] = 0
         }
-        let attempts = restarts[node.id, default: 0]
-        restarts[node.id] = attempts + 1
+        let attempts = restartCounts[node.id, default: 0]
+        restartCounts[node.id] = attempts + 1
         // Exponential backoff keeps a node that fails at startup from restarting in a tight loop.
         let backoff = Backoff(initial: .milliseconds(100), limit: .milliseconds(12_800))
-        events.yield(.restart(node: node.id), after: backoff.pause(after: attempts + 1))
+        events.yield(.restart(node: node.id), after: backoff.delay(after: attempts + 1))
     }
 
     private mutating func start(_ node: DevPlan.Node) throws(CommandFailure) {
@@ -231,13 +231,13 @@ struct DevSupervisor {
               \(program) quorum status\(option)
             Ctrl-C stops the cluster and keeps the data.
             """)
-        if (try? plan.firstConfiguration().consoleEnabled) != false {
+        if (try? plan.firstNodeConfiguration().consoleEnabled) != false {
             let scheme = plan.network.securityProtocol.usesTLS ? "https" : "http"
             announce("Web console: \(scheme)://\(plan.bootstrap)/console/")
         }
         if plan.network.securityProtocol != .plaintext {
             announce("These commands need --profile, or --ca and credentials; see their --help.")
-        } else if (try? plan.firstConfiguration().authorization) != .enforce {
+        } else if (try? plan.firstNodeConfiguration().authorization) != .enforce {
             let who =
                 plan.network.isLocal
                 ? "every user of this machine" : "every client that can connect"

@@ -102,11 +102,13 @@ final class BrokerChecks: @unchecked Sendable {
     }
 
     private func checkReassignments(_ image: MetadataImage, now: MonotonicTime) {
-        guard !image.reassigned.isEmpty else { return reassignments.update([:], now: now) }
+        guard !image.reassigningPartitions.isEmpty else {
+            return reassignments.update([:], now: now)
+        }
         guard let due = nextLagCheck, due <= now else { return }
         nextLagCheck = nil
         let shares = replicas.shards.map { shard in
-            shard.eventLoop.submit { shard.addingReplicaLags(of: image.reassigned) }
+            shard.eventLoop.submit { shard.addingReplicaLags(of: image.reassigningPartitions) }
         }
         EventLoopFuture.whenAllSucceed(shares, on: control).whenSuccess { [self] shares in
             var lags: StalledReassignments.Lags = [:]

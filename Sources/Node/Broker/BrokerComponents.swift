@@ -207,14 +207,15 @@ final class BrokerComponents: @unchecked Sendable {
             security, cluster: services.cluster, propagation: propagation, in: &router)
         HealthHandler(
             node: node, peers: peers, forwarder: forwarder,
-            maxSilence: configuration.quorumFetchTimeout
+            fetchTimeout: configuration.quorumFetchTimeout
         ).register(in: &router)
         ReflectionService.register(in: &router)
         if configuration.consoleEnabled { ConsolePages.register(in: &router) }
         if configuration.listeners.count > 1 {
             router.translateAddresses(by: metadata, cluster: services.cluster)
         }
-        router.applyQuotas(security.usage, authenticatesNodes: configuration.authenticatesNodes)
+        router.applyQuotas(
+            security.quotaManager, authenticatesNodes: configuration.authenticatesNodes)
         router.watchRevocations(by: security)
         router.auditChanges(
             in: security.authorizer.audit.file,
@@ -263,7 +264,8 @@ final class BrokerComponents: @unchecked Sendable {
         request.isDirectoryBehind = replicas.disks.isDirectoryBehind
         let registration = try await lifecycle.register(request)
         let epoch = registration.epoch
-        replicas.registered(epoch: epoch, hasLostDirectories: registration.hasLostDirectories)
+        replicas.recordRegistration(
+            epoch: epoch, hasLostDirectories: registration.hasLostDirectories)
         // Heartbeats start first, because catching up and opening logs may take longer than a session.
         try await control.submit { [lifecycle] in lifecycle.startHeartbeats() }.get()
         let applied = control.makePromise(of: Void.self)

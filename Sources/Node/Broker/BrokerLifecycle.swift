@@ -84,7 +84,8 @@ final class BrokerLifecycle: @unchecked Sendable {
         return membership.withLock { membership in
             BrokerSessionStatus(
                 isFenced: membership.isFenced,
-                silence: .nanoseconds((now - membership.confirmedAt).nanoseconds),
+                timeSinceHeartbeat: .nanoseconds(
+                    (now - membership.lastAcknowledgedHeartbeatAt).nanoseconds),
                 sessionTimeout: sessionTimeout)
         }
     }
@@ -113,7 +114,7 @@ final class BrokerLifecycle: @unchecked Sendable {
         let now = eventLoop.now
         let effects = membership.withLock { $0.handle(event, at: now) }
         guard !effects.isEmpty else { return }
-        eventLoop.runNow { for effect in effects { self.perform(effect) } }
+        eventLoop.executeInlineOrEnqueue { for effect in effects { self.perform(effect) } }
     }
 
     // MARK: The control loop

@@ -32,8 +32,8 @@ struct BrokerMembership: Sendable {
         /// Leads nothing, because it has not caught up with the metadata or its session has expired.
         case fenced
         case serving
-        /// Serves until its leaderships have moved; `isAnnounced` once a heartbeat has requested the shutdown.
-        case shuttingDown(isFenced: Bool, isAnnounced: Bool)
+        /// Serves until its leaderships have moved; `isShutdownRequested` once a heartbeat has requested the shutdown.
+        case shuttingDown(isFenced: Bool, isShutdownRequested: Bool)
     }
 
     struct Heartbeats: Sendable {
@@ -90,7 +90,7 @@ struct BrokerMembership: Sendable {
     private let heartbeatInterval: TimeAmount
     private(set) var phase = Phase.starting
     /// When the last successful heartbeat was sent; initially the start time of the process.
-    private(set) var confirmedAt: NIODeadline
+    private(set) var lastAcknowledgedHeartbeatAt: NIODeadline
 
     init(
         nodeID: NodeID, sessionTimeout: Duration, heartbeatInterval: Duration, now: NIODeadline
@@ -98,7 +98,7 @@ struct BrokerMembership: Sendable {
         self.nodeID = nodeID
         self.sessionTimeout = .nanoseconds(sessionTimeout.nanoseconds)
         self.heartbeatInterval = .nanoseconds(heartbeatInterval.nanoseconds)
-        confirmedAt = now
+        lastAcknowledgedHeartbeatAt = now
     }
 
     // MARK: State
@@ -151,13 +151,13 @@ struct BrokerMembership: Sendable {
         case .shutDown:
             guard case .member(let reply, var heartbeats) = phase else { return [] }
             heartbeats.role = .shuttingDown(
-                isFenced: heartbeats.role.isFenced, isAnnounced: false)
+                isFenced: heartbeats.role.isFenced, isShutdownRequested: false)
             phase = .member(reply, heartbeats)
             return sendHeartbeat(at: now)
         case .applied(nil):
-            return loseRegistration(unregistered)
+            return loseRegistration(unregisteredError)
         case .applied(let registered?):
-            return registered > epoch ? loseRegistration(superseded) : []
+            return registered > epoch ? loseRegistration(supersededError) : []
         case .end(let reason):
             phase = .ended(reason, epoch)
             return [.ended(reason)]
@@ -207,7 +207,7 @@ struct BrokerMembership: Sendable {
         var wantsShutdown = false
         if case .shuttingDown(let isFenced, _) = heartbeats.role {
             wantsShutdown = true
-            heartbeats.role = .shuttingDown(isFenced: isFenced, isAnnounced: true)
+            heartbeats.role = .shuttingDown(isFenced: isFenced, isShutdownRequested: true)
         }
         heartbeats.isInFlight = true
         heartbeats.lastSent = now
@@ -224,7 +224,7 @@ struct BrokerMembership: Sendable {
         var effects: [Effect] = []
         switch result {
         case .success(let reply):
-            confirmedAt = before.lastSent
+            lastAcknowledgedHeartbeatAt = before.lastSent
             heartbeats.lastSucceeded = true
             if !before.lastSucceeded { effects.append(.regainedContact) }
             // A broker that may shut down leads nothing.
@@ -237,14 +237,14 @@ struct BrokerMembership: Sendable {
             }
         case .failure(let error):
             // The active controller knows every registration, so these errors are permanent.
-            if error.code == .staleBrokerEpoch { return loseRegistration(superseded) }
-            if error.code == .brokerIDNotRegistered { return loseRegistration(unregistered) }
+            if error.code == .staleBrokerEpoch { return loseRegistration(supersededError) }
+            if error.code == .brokerIDNotRegistered { return loseRegistration(unregisteredError) }
             if before.lastSucceeded { effects.append(.lostContact(error)) }
             heartbeats.lastSucceeded = false
         }
         phase = .member(registration, heartbeats)
         // A shutdown request is sent without waiting for the next interval.
-        if case .shuttingDown(_, isAnnounced: false) = heartbeats.role {
+        if case .shuttingDown(_, isShutdownRequested: false) = heartbeats.role {
             return effects + sendHeartbeat(at: now)
         }
         return effects + [.wait(until: max(now, heartbeats.lastSent + interval(heartbeats)))]
@@ -267,14 +267,14 @@ struct BrokerMembership: Sendable {
         return [.ended(reason), .lostRegistration(reason)]
     }
 
-    private var superseded: Failure {
+    private var supersededError: Failure {
         Failure(
             .staleBrokerEpoch,
             "another process has registered as broker \(nodeID); this one is stopping."
                 + " Give every broker a unique node.id")
     }
 
-    private var unregistered: Failure {
+    private var unregisteredError: Failure {
         Failure(
             .brokerIDNotRegistered,
             "broker \(nodeID) was unregistered from the cluster; this process is stopping."
@@ -295,8 +295,8 @@ extension BrokerMembership.Role {
     fileprivate func updated(isFenced: Bool) -> Self {
         switch self {
         case .fenced, .serving: isFenced ? .fenced : .serving
-        case .shuttingDown(_, let isAnnounced):
-            .shuttingDown(isFenced: isFenced, isAnnounced: isAnnounced)
+        case .shuttingDown(_, let isShutdownRequested):
+            .shuttingDown(isFenced: isFenced, isShutdownRequested: isShutdownRequested)
         }
     }
 }

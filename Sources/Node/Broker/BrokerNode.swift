@@ -20,7 +20,7 @@ package final class BrokerNode: Sendable {
     }
 
     /// How long in-flight requests may take to complete at shutdown.
-    private static let grace = Duration.seconds(2)
+    private static let shutdownGracePeriod = Duration.seconds(2)
     /// The timeout of controlled shutdown.
     private static let controlledShutdownTimeout = Duration.seconds(10)
 
@@ -36,7 +36,7 @@ package final class BrokerNode: Sendable {
 
     /// - Parameters:
     ///   - metrics: additional metrics to serve at `/metrics`.
-    ///   - thresholds: the process's log levels, which follow the dynamic configuration.
+    ///   - logLevels: the process's log levels, which follow the dynamic configuration.
     package init(
         configuration: NodeConfiguration, metrics: MetricsRegistry = MetricsRegistry(),
         logLevels: LogThresholds? = nil, logger: Logger
@@ -106,7 +106,7 @@ package final class BrokerNode: Sendable {
             }
             lifecycle.stop()
             stopping.components.endStreams()
-            await stopping.listeners?.stop(grace: Self.grace)
+            await stopping.listeners?.stop(grace: Self.shutdownGracePeriod)
             await stopping.components.stop()
         }
         try? await dataLoops.shutdownGracefully()

@@ -14,7 +14,7 @@ final class DataLoopWatchdog: NIOEventLoopMetricsDelegate {
     private let isAnyOverdue = Atomic(false)
     private let timeout: Duration
 
-    private static let reportedStall = Duration.seconds(2)
+    private static let stallWarningThreshold = Duration.seconds(2)
 
     init(timeout: Duration) {
         self.timeout = timeout
@@ -35,7 +35,7 @@ final class DataLoopWatchdog: NIOEventLoopMetricsDelegate {
     var finding: String? {
         if let problem { return problem }
         let longest = overdue.withLock { $0.values.max() } ?? .zero
-        guard longest >= Self.reportedStall else { return nil }
+        guard longest >= Self.stallWarningThreshold else { return nil }
         return
             "a data event loop has made no progress for \(longest.milliseconds) ms, so its connections "
             + "and partitions are not served; check this broker's disks and CPU, and restart it if this lasts"

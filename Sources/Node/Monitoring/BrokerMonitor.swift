@@ -68,12 +68,12 @@ final class BrokerMonitor: Monitor {
         return .healthy
     }
 
-    func safetyOfStop() async -> HealthStatus {
+    func safeToStopStatus() async -> HealthStatus {
         // Without heartbeats, this broker's metadata may be stale.
         if !lifecycle.isFenced, case .unhealthy(let reason) = membership {
             return .unhealthy(reason: "the current ISRs are unknown: " + reason)
         }
-        return metadata.current.safetyOfStop(
+        return metadata.current.safeToStopStatus(
             of: configuration.nodeID, ready: lifecycle.readiness?.readyBrokers)
     }
 
@@ -157,7 +157,7 @@ final class BrokerMonitor: Monitor {
     private func addTraffic(to samples: inout MetricSamples) {
         var topics: [String: TopicTraffic.Counts] = [:]
         for shard in replicas.shards {
-            topics.merge(shard.traffics.counts, uniquingKeysWith: +)
+            topics.merge(shard.topicTraffic.counts, uniquingKeysWith: +)
         }
         for (topic, counts) in topics.sorted(by: { $0.key < $1.key }) {
             let labels: MetricSamples.Labels = [("topic", topic)]

@@ -53,7 +53,7 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
         return .healthy
     }
 
-    func safetyOfStop() async -> HealthStatus {
+    func safeToStopStatus() async -> HealthStatus {
         do {
             let known = try await eventLoop.submit { self.quorum.describe() }.get()
             var response = WireDescribeQuorumResponse(known)
@@ -62,8 +62,9 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
                     MethodPath.describeQuorum, WireDescribeQuorumRequest(),
                     timeout: Self.timeout)
             }
-            return Self.safetyOfStop(
-                of: configuration.nodeID, in: response, maxSilence: configuration.quorumFetchTimeout
+            return Self.safeToStopStatus(
+                of: configuration.nodeID, in: response,
+                fetchTimeout: configuration.quorumFetchTimeout
             )
         } catch {
             return .unhealthy(
@@ -72,8 +73,8 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
     }
 
     /// Returns whether a caught-up majority of voters would remain; a voter that is refetching its log cannot vote.
-    static func safetyOfStop(
-        of controller: NodeID, in quorum: WireDescribeQuorumResponse, maxSilence: Duration
+    static func safeToStopStatus(
+        of controller: NodeID, in quorum: WireDescribeQuorumResponse, fetchTimeout: Duration
     ) -> HealthStatus {
         let voters = quorum.voters
         guard voters.contains(where: { $0.id == controller.rawValue }) else { return .healthy }
@@ -81,7 +82,7 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
         let now = voters.filter(\.hasLastFetchTimestamp).map(\.lastFetchTimestamp).max() ?? 0
         let others = voters.filter { voter in
             voter.id != controller.rawValue && voter.hasLastCaughtUpTimestamp
-                && now - voter.lastCaughtUpTimestamp <= maxSilence.milliseconds
+                && now - voter.lastCaughtUpTimestamp <= fetchTimeout.milliseconds
         }
         let majority = voters.count / 2 + 1
         guard others.count >= majority else {

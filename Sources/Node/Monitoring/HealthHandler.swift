@@ -15,7 +15,7 @@ struct HealthHandler: Sendable {
     let peers: BrokerPeers
     let forwarder: ActiveControllerForwarder
     /// A voter that has not fetched from the quorum leader for longer than this counts as down.
-    let maxSilence: Duration
+    let fetchTimeout: Duration
 
     private static let requestTimeout = Duration.milliseconds(1_500)
 
@@ -41,14 +41,14 @@ struct HealthHandler: Sendable {
                 WireNodeHealth(
                     voter.id, role: "controller", reports[voter.id],
                     safety: quorum.map {
-                        ControllerMonitor.safetyOfStop(
-                            of: NodeID(voter.id), in: $0, maxSilence: maxSilence)
+                        ControllerMonitor.safeToStopStatus(
+                            of: NodeID(voter.id), in: $0, fetchTimeout: fetchTimeout)
                     })
             }
             + own.brokers.map { broker in
                 WireNodeHealth(
                     broker.id, role: "broker", reports[broker.id],
-                    safety: quorum == nil ? nil : node.safetyOfStop(of: NodeID(broker.id)))
+                    safety: quorum == nil ? nil : node.safeToStopStatus(of: NodeID(broker.id)))
             }
         let summary =
             quorum.map { summarize(response.nodes, own.brokers, partitions, $0) }
@@ -111,18 +111,18 @@ struct HealthHandler: Sendable {
         _ nodes: [WireNodeHealth], _ brokers: [WireClusterNode], _ partitions: ClusterHealth,
         _ quorum: WireDescribeQuorumResponse
     ) -> HealthSummary {
-        var facts = HealthSummary.ClusterState()
-        facts.controllers = quorum.voters.count
+        var state = HealthSummary.ClusterState()
+        state.controllers = quorum.voters.count
         // The leader's own entry is the current time on the clock that all these timestamps come from.
         let now = quorum.voters.map(\.lastFetchTimestamp).max() ?? 0
-        facts.unreachableVoters = quorum.voters
-            .filter { now &- $0.lastFetchTimestamp > maxSilence.milliseconds }.map(\.id).sorted()
-        facts.brokers = brokers.count
-        facts.fencedBrokers = brokers.filter(\.fenced).map(\.id)
-        facts.fencedHaveReplicas = brokers.contains { $0.fenced && $0.replicas > 0 }
-        facts.partitions = partitions.partitions
-        facts.unhealthyPartitions = partitions.unhealthyPartitions
-        facts.problems = nodes.flatMap { other in
+        state.unreachableVoters = quorum.voters
+            .filter { now &- $0.lastFetchTimestamp > fetchTimeout.milliseconds }.map(\.id).sorted()
+        state.brokers = brokers.count
+        state.fencedBrokers = brokers.filter(\.fenced).map(\.id)
+        state.fencedHaveReplicas = brokers.contains { $0.fenced && $0.replicas > 0 }
+        state.partitions = partitions.partitions
+        state.unhealthyPartitions = partitions.unhealthyPartitions
+        state.problems = nodes.flatMap { other in
             // H1: a node that has not responded is a finding, so the cluster is not reported as healthy.
             let findings =
                 other.reachable
@@ -133,7 +133,7 @@ struct HealthHandler: Sendable {
                 ]
             return findings.map { $0.reported(by: other.role, other.id) }
         }
-        return HealthSummary(facts)
+        return HealthSummary(state)
     }
 
     private static func leaderless(_ voters: [WireVoterStatus], up: Set<Int32>) -> HealthSummary {

@@ -5,12 +5,14 @@ import Telemetry
 
 extension MemoryBudget {
     /// A pool that is continuously exhausted for this long is a health finding.
-    private static let findingTime = Duration.seconds(30)
+    private static let exhaustionThreshold = Duration.seconds(30)
 
     var problems: [String] {
         MemoryPool.allCases.compactMap { pool in
             let usage = usage(of: pool)
-            guard !pool.isOptional, usage.exhaustedTime >= Self.findingTime else { return nil }
+            guard !pool.isOptional, usage.exhaustedTime >= Self.exhaustionThreshold else {
+                return nil
+            }
             let holder = largestHolder(of: pool).map { ", and \($0) holds the most" } ?? ""
             return "the memory pool '\(pool.name)' has been exhausted for "
                 + "\(usage.exhaustedTime.components.seconds) s\(holder); stop or throttle that "

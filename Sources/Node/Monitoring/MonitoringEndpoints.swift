@@ -15,7 +15,7 @@ enum MonitoringEndpoints {
         router.page("/readyz") { call in respond(call) { await monitor.readiness() } }
         router.page("/safe-to-stop") { call in
             guard authorize(call, by: authorizer) else { return }
-            respond(call) { await monitor.safetyOfStop() }
+            respond(call) { await monitor.safeToStopStatus() }
         }
         router.page("/metrics") { call in
             guard authorize(call, by: authorizer) else { return }

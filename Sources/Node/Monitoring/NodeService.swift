@@ -42,8 +42,8 @@ struct NodeService: Sendable {
     }
 
     /// Whether `broker` is safe to stop, based on this broker's metadata and the last readiness that it received.
-    func safetyOfStop(of broker: NodeID) -> HealthStatus {
-        metadata.current.safetyOfStop(of: broker, ready: lifecycle.readiness?.readyBrokers)
+    func safeToStopStatus(of broker: NodeID) -> HealthStatus {
+        metadata.current.safeToStopStatus(of: broker, ready: lifecycle.readiness?.readyBrokers)
     }
 
     private func disks() async throws -> [DiskDescription] {

@@ -75,7 +75,7 @@ extension ReplicaShard {
                 let size = replica.log?.byteCount ?? 0
                 if size > 0 {
                     metrics.topicSizes[
-                        traffics.labelLimiter.label(of: replica.topic), default: 0] += size
+                        topicTraffic.labelLimiter.label(of: replica.topic), default: 0] += size
                 }
             } else if replica.follower != nil {
                 metrics.following += 1

@@ -5,11 +5,11 @@ package import Essentials
 /// Reports the permissions, usage and recent denials of this broker's clients.
 package struct AccessService: Sendable {
     private let authorizer: Authorizer
-    private let usage: ClientQuotaManager
+    private let quotaManager: ClientQuotaManager
 
     package init(_ security: NodeSecurity) {
         authorizer = security.authorizer
-        usage = security.usage
+        quotaManager = security.quotaManager
     }
 
     package var mode: NodeConfiguration.Authorization { authorizer.mode }
@@ -32,7 +32,7 @@ package struct AccessService: Sendable {
         -> [(name: ClientName, totals: QuotaLedger.Totals, throttle: Throttle?)]
     {
         try authorizer.require(.describeCluster, of: caller)
-        return usage.clients
+        return quotaManager.clients
     }
 
     package func recentDenials(for caller: Caller) throws(Failure) -> [AuditLog.Denial] {

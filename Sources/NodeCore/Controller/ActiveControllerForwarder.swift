@@ -14,18 +14,18 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
     /// Marks a forwarded call, which a standby controller rejects instead of forwarding it again.
     package static let header = "millrace-forwarded"
 
-    private let calls: ControllerRequestRouter
+    private let router: ControllerRequestRouter
     private let credentials: CallCredentials
     private let logger: Logger
     private var client: RPCClient?
-    private var eventLoop: any EventLoop { calls.eventLoop }
+    private var eventLoop: any EventLoop { router.eventLoop }
 
     /// - Parameter leader: the quorum leader's address, or `nil` to wait; called on `eventLoop`, the control loop.
     package init(
         eventLoop: any EventLoop, credentials: CallCredentials = CallCredentials(), logger: Logger,
         leader: @escaping () -> Endpoint?
     ) {
-        calls = ControllerRequestRouter(eventLoop: eventLoop, logger: logger, leader: leader)
+        router = ControllerRequestRouter(eventLoop: eventLoop, logger: logger, leader: leader)
         self.credentials = credentials
         self.logger = logger
     }
@@ -45,15 +45,16 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
             call.path, call.request, encoding: call.encoding, trace: call.trace,
             principal: call.origin.principal)
         let deadline = min(
-            calls.deadline(ofCaller: call.deadline), loop.now + TimeAmount(Duration.maxRequestWait))
+            router.deadline(ofCaller: call.deadline), loop.now + TimeAmount(Duration.maxRequestWait)
+        )
         // X7: a cancelled or revoked call must not take effect when a controller becomes active later.
         let isCancelled = Atomic(false)
         call.onCancel = { isCancelled.store(true, ordering: .relaxed) }
         let isDone: @Sendable () -> Bool = {
             isCancelled.load(ordering: .relaxed) || serveLocally?() == true
         }
-        Self.run(on: eventLoop) { [calls] in
-            calls.route(by: deadline, serveLocally: isDone, send: send) { result in
+        Self.run(on: eventLoop) { [router] in
+            router.route(by: deadline, serveLocally: isDone, send: send) { result in
                 if case .success = result { onSuccess?() }
                 Self.run(on: loop) {
                     switch result {
@@ -78,7 +79,7 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
         _ path: String, _ request: ByteBuffer, for principal: Principal? = nil, timeout: Duration,
         completion: @escaping @Sendable (Result<ByteBuffer, Failure>) -> Void
     ) {
-        calls.route(
+        router.route(
             by: eventLoop.now + .nanoseconds(timeout.nanoseconds),
             send: send(path, request, encoding: .protobuf, principal: principal),
             completion: completion)
@@ -133,7 +134,7 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
     package func leaderChanged(isLocal: Bool = false) {
         guard let client else { return }
         // A resigning leader still responds where it can, so keep the connection until another leader is known.
-        guard isLocal || calls.controller.map({ !client.isConnecting(to: $0) }) ?? false else {
+        guard isLocal || router.controller.map({ !client.isConnecting(to: $0) }) ?? false else {
             return
         }
         self.client = nil
@@ -142,7 +143,7 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
 
     /// Closes the connection, which fails the calls in flight.
     package func stop() {
-        calls.stop()
+        router.stop()
         client?.close()
         client = nil
     }

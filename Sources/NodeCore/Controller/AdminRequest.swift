@@ -25,7 +25,7 @@ extension Authorizer {
         for change in request.changes {
             audit.changeRequested(caller, for: "\(try AccessChange(change))")
         }
-        (caller.grants as? Grants)?.exemptBriefly()
+        (caller.grants as? Grants)?.exemptFromRevocationBriefly()
     }
 }
 
@@ -61,45 +61,45 @@ extension WireAlterConfigsRequest: AdminRequest {
 
 // MARK: The cluster
 
-protocol DescribingCluster: AdminRequest {}
+protocol ClusterDescribeRequest: AdminRequest {}
 
-extension DescribingCluster {
+extension ClusterDescribeRequest {
     var adminOperation: AdminOperation { .describeCluster }
 }
 
-extension WireDescribeAccessRequest: DescribingCluster {}
-extension WireDescribeClusterRequest: DescribingCluster {}
-extension WireDescribeFeaturesRequest: DescribingCluster {}
-extension WireDescribeLoadRequest: DescribingCluster {}
-extension WireDescribeQuorumRequest: DescribingCluster {}
-extension WirePlanDrainRequest: DescribingCluster {}
+extension WireDescribeAccessRequest: ClusterDescribeRequest {}
+extension WireDescribeClusterRequest: ClusterDescribeRequest {}
+extension WireDescribeFeaturesRequest: ClusterDescribeRequest {}
+extension WireDescribeLoadRequest: ClusterDescribeRequest {}
+extension WireDescribeQuorumRequest: ClusterDescribeRequest {}
+extension WirePlanDrainRequest: ClusterDescribeRequest {}
 
-protocol DescribingMetadata: AdminRequest {}
+protocol MetadataDescribeRequest: AdminRequest {}
 
-extension DescribingMetadata {
+extension MetadataDescribeRequest {
     var adminOperation: AdminOperation { .describeMetadata }
 }
 
-extension WireDescribeChangesRequest: DescribingMetadata {}
-extension WireDumpMetadataRequest: DescribingMetadata {}
-extension WireShowMetadataRequest: DescribingMetadata {}
+extension WireDescribeChangesRequest: MetadataDescribeRequest {}
+extension WireDumpMetadataRequest: MetadataDescribeRequest {}
+extension WireShowMetadataRequest: MetadataDescribeRequest {}
 
-protocol AlteringCluster: AdminRequest {}
+protocol ClusterAlterRequest: AdminRequest {}
 
-extension AlteringCluster {
+extension ClusterAlterRequest {
     package var adminOperation: AdminOperation { .alterCluster }
 }
 
-extension WireAddVoterRequest: AlteringCluster {}
-extension WireAlterAccessRequest: AlteringCluster {}
-extension WireAlterPartitionReassignmentsRequest: AlteringCluster {}
-extension WireElectLeadersRequest: AlteringCluster {}
-extension WireRemoveVoterRequest: AlteringCluster {}
-extension WireRestoreTopicRequest: AlteringCluster {}
-extension WireTransferLeadershipRequest: AlteringCluster {}
-extension WireUnregisterBrokerRequest: AlteringCluster {}
-extension WireUpdateFeaturesRequest: AlteringCluster {}
-extension WireValidateVoterChangeRequest: AlteringCluster {}
+extension WireAddVoterRequest: ClusterAlterRequest {}
+extension WireAlterAccessRequest: ClusterAlterRequest {}
+extension WireAlterPartitionReassignmentsRequest: ClusterAlterRequest {}
+extension WireElectLeadersRequest: ClusterAlterRequest {}
+extension WireRemoveVoterRequest: ClusterAlterRequest {}
+extension WireRestoreTopicRequest: ClusterAlterRequest {}
+extension WireTransferLeadershipRequest: ClusterAlterRequest {}
+extension WireUnregisterBrokerRequest: ClusterAlterRequest {}
+extension WireUpdateFeaturesRequest: ClusterAlterRequest {}
+extension WireValidateVoterChangeRequest: ClusterAlterRequest {}
 
 /// Rejects an overlong topic name, for methods whose results repeat the name for each partition (X4).
 package func checkLength(ofTopicName name: String) throws(Failure) {

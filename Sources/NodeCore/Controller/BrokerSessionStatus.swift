@@ -12,11 +12,11 @@ package struct BrokerSessionStatus: Sendable, Equatable {
 
     package init() {}
 
-    /// - Parameter silence: the time since the last successful heartbeat was sent.
-    package init(isFenced: Bool, silence: Duration, sessionTimeout: Duration) {
+    /// - Parameter timeSinceHeartbeat: the time since the last successful heartbeat was sent.
+    package init(isFenced: Bool, timeSinceHeartbeat: Duration, sessionTimeout: Duration) {
         self.isFenced = isFenced
-        staleness = silence >= sessionTimeout ? silence : .zero
-        mayBeStale = silence >= sessionTimeout / 2
+        staleness = timeSinceHeartbeat >= sessionTimeout ? timeSinceHeartbeat : .zero
+        mayBeStale = timeSinceHeartbeat >= sessionTimeout / 2
     }
 
     package var stalenessMilliseconds: Int64 { staleness.milliseconds }

@@ -9,7 +9,7 @@ package import SwiftProtobuf
 package struct ClusterService: Sendable {
     /// Returns this node's current metadata.
     package let metadata: @Sendable () -> MetadataImage
-    package let usage: ClientQuotaManager
+    package let quotaManager: ClientQuotaManager
     /// The context of each of this node's TLS listeners, by name.
     package let serverTLS: [String: TLSContext]
     private let forwarder: ActiveControllerForwarder
@@ -22,7 +22,7 @@ package struct ClusterService: Sendable {
         self.metadata = metadata
         self.forwarder = forwarder
         authorizer = security.authorizer
-        usage = security.usage
+        quotaManager = security.quotaManager
         serverTLS = security.serverTLS
     }
 
@@ -73,7 +73,7 @@ package struct ClusterService: Sendable {
         do {
             let response: Response = try await forwarder.call(
                 path, request, for: caller.principal, timeout: timeout)
-            usage.count(mutations: mutations, of: caller)
+            quotaManager.charge(mutations: mutations, of: caller)
             return response
         } catch {
             throw Failure(error)
@@ -89,13 +89,13 @@ package struct ClusterService: Sendable {
         topic.owner = caller.principal
         let created = try await ControllerClient(forwarder: forwarder)
             .createTopic(topic, validateOnly: validateOnly)
-        if !validateOnly { usage.count(mutations: Int(created.partitions), of: caller) }
+        if !validateOnly { quotaManager.charge(mutations: Int(created.partitions), of: caller) }
         return created
     }
 
     /// Auto-creates a topic named in a Kafka Metadata request, and records that in the audit log.
     package func createTopicAutomatically(_ name: String, for caller: Caller) async throws {
-        try usage.checkMutationQuota(of: caller)
+        try quotaManager.checkMutationQuota(of: caller)
         try await createTopic(NewTopic(name: name), for: caller)
         guard let file = authorizer.audit.file else { return }
         ChangeAudit(file: file, caller: caller, operation: "kafka/Metadata")

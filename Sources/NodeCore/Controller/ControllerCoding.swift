@@ -221,7 +221,7 @@ extension WireAlterPartitionResponse {
                     isr: result.isr.map { NodeID($0) },
                     leaderEpoch: LeaderEpoch(result.leaderEpoch),
                     partitionEpoch: PartitionEpoch(result.partitionEpoch))
-                : ISRProposalOutcome(refusal: ErrorCode(name: result.error))
+                : ISRProposalOutcome(error: ErrorCode(name: result.error))
         }
         return outcomes
     }
@@ -328,7 +328,7 @@ extension WireReportReplicasResponse {
             guard let topic = TopicID(bytes: result.topicID) else { return nil }
             return ReplicaReportResult(
                 id: TopicPartition(topic: topic, partition: result.partition),
-                refusal: result.error.isEmpty
+                error: result.error.isEmpty
                     ? nil : ErrorCode(name: result.error) ?? .unknownServerError)
         }
     }
@@ -336,7 +336,7 @@ extension WireReportReplicasResponse {
 
 extension ISRProposalOutcome {
     /// Classifies the controller's error; `nil` is a code that this release does not know.
-    init(refusal error: ErrorCode?) {
+    init(error: ErrorCode?) {
         self =
             switch error {
             case .invalidUpdateVersion, .fencedLeaderEpoch, .notLeaderOrFollower, .unknownTopicID,

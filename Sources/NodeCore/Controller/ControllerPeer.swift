@@ -33,5 +33,5 @@ package protocol ControllerPeer: Sendable {
 package struct ReplicaReportResult: Equatable, Sendable {
     package var id: TopicPartition
     /// `nil` if the report was accepted.
-    package var refusal: ErrorCode?
+    package var error: ErrorCode?
 }

@@ -34,7 +34,7 @@ package struct MetadataPropagation: Sendable {
             MethodPath.showMetadata, WireShowMetadataRequest(), timeout: Self.timeout)
         guard let end = committed.map({ Offset($0.offset) }) else { return }
         while metadata().nextOffset < end {
-            guard await pause(before: deadline) else { return }
+            guard await sleepUntilNextPoll(before: deadline) else { return }
         }
         await withTaskGroup(of: Void.self) { group in
             for broker in metadata().brokers.values
@@ -53,11 +53,11 @@ package struct MetadataPropagation: Sendable {
                 timeout: deadline - SystemClock.now)
             // Clients cannot query an unreachable broker either.
             guard let response, response.metadataOffset < end.rawValue else { return }
-        } while await pause(before: deadline)
+        } while await sleepUntilNextPoll(before: deadline)
     }
 
     /// Sleeps for one poll interval, and returns whether there is time left.
-    private func pause(before deadline: MonotonicTime) async -> Bool {
+    private func sleepUntilNextPoll(before deadline: MonotonicTime) async -> Bool {
         try? await Task.sleep(for: Self.pollInterval)
         return SystemClock.now < deadline && !Task.isCancelled
     }

@@ -22,12 +22,12 @@ package struct ClusterHealth: Sendable, Equatable {
                 partitions += 1
                 if state.isBeingReassigned { reassigning += 1 }
                 if state.leader != state.preferredLeader { withoutPreferredLeader += 1 }
-                let wanted = state.finalReplicas.count
-                guard state.isr.count < wanted || state.leader == nil else { continue }
+                let replicationFactor = state.finalReplicas.count
+                guard state.isr.count < replicationFactor || state.leader == nil else { continue }
                 // As on the leader, replicas that are being added do not raise min ISR.
                 let minimum = image.minInSyncReplicas(
-                    topic: topic.name, replicas: state.settledReplicas.count)
-                if state.isr.count < wanted { underReplicated += 1 }
+                    topic: topic.name, replicas: state.originalReplicas.count)
+                if state.isr.count < replicationFactor { underReplicated += 1 }
                 if state.leader == nil { offline += 1 }
                 if state.isr.count < minimum { underMinISR += 1 }
                 if state.isr.count == minimum, state.leader != nil { atMinISR += 1 }
@@ -45,35 +45,35 @@ extension MetadataImage {
     /// Returns whether `broker` can stop without taking a partition below min ISR.
     ///
     /// - Parameter ready: the epochs of the ready brokers; `nil` to count all brokers.
-    package func safetyOfStop(of broker: NodeID, ready: [NodeID: BrokerEpoch]? = nil)
+    package func safeToStopStatus(of broker: NodeID, ready: [NodeID: BrokerEpoch]? = nil)
         -> HealthStatus
     {
-        var needed: [String] = []
-        var awaited: Set<NodeID> = []
+        var partitionsAtRisk: [String] = []
+        var unreadyBrokers: Set<NodeID> = []
         for id in partitions(on: broker).sorted() {
             guard let topic = topics[id.topic], let state = partition(id) else { continue }
             let minimum = minInSyncReplicas(topic: topic.name, replicas: state.replicas.count)
             // With an empty ISR, the election may be waiting for this replica.
             let isNeeded =
                 state.isr.contains(broker) ? state.isr.count <= minimum : state.isr.isEmpty
-            if isNeeded { needed.append("\(topic.name)-\(id.partition)") }
+            if isNeeded { partitionsAtRisk.append("\(topic.name)-\(id.partition)") }
             guard let ready, state.isr.contains(broker) else { continue }
             // C16: only a broker that is ready in its current registration counts for another's stop.
             let unready = state.isr.filter { $0 != broker && ready[$0] != brokers[$0]?.epoch }
-            if state.isr.count - unready.count <= minimum { awaited.formUnion(unready) }
+            if state.isr.count - unready.count <= minimum { unreadyBrokers.formUnion(unready) }
         }
-        guard !needed.isEmpty else {
-            guard !awaited.isEmpty else { return .healthy }
-            let ids = awaited.sorted().map { "\($0)" }.joined(separator: ", ")
+        guard !partitionsAtRisk.isEmpty else {
+            guard !unreadyBrokers.isEmpty else { return .healthy }
+            let ids = unreadyBrokers.sorted().map { "\($0)" }.joined(separator: ", ")
             return .unhealthy(
                 reason:
                     "without broker \(broker), min.insync.replicas would depend on broker \(ids), "
                     + "which is not ready; wait until it is, and see its /readyz for the reason")
         }
-        let shown = needed.prefix(3).joined(separator: ", ")
+        let shown = partitionsAtRisk.prefix(3).joined(separator: ", ")
         return .unhealthy(
-            reason: "\(counted(needed.count, "partition")) "
-                + "(\(shown)\(needed.count > 3 ? ", ..." : "")) would have fewer in-sync replicas than "
+            reason: "\(counted(partitionsAtRisk.count, "partition")) "
+                + "(\(shown)\(partitionsAtRisk.count > 3 ? ", ..." : "")) would have fewer in-sync replicas than "
                 + "min.insync.replicas without broker \(broker); wait for other replicas to catch up, or "
                 + "increase the replication factor of topics with a single replica")
     }

@@ -19,7 +19,7 @@ package final class LimitRejections: Sendable {
     private let counters: [String: Counter]
     private let logger: Logger
     // A lock, because requests are rejected on all event loops.
-    private let logged = Mutex<[String: Rejection]>([:])
+    private let lastLogged = Mutex<[String: Rejection]>([:])
 
     package init(registry: MetricsRegistry, logger: Logger) {
         let all = Settings.all
@@ -41,9 +41,9 @@ package final class LimitRejections: Sendable {
     package func add(_ failure: Failure, setting: String) {
         counters[setting]?.increment()
         let now = SystemClock.now
-        let isLogged = logged.withLock { logged in
-            if let last = logged[setting], now < last.time + Self.logInterval { return false }
-            logged[setting] = Rejection(time: now, message: failure.message)
+        let isLogged = lastLogged.withLock { lastLogged in
+            if let last = lastLogged[setting], now < last.time + Self.logInterval { return false }
+            lastLogged[setting] = Rejection(time: now, message: failure.message)
             return true
         }
         guard isLogged else { return }
@@ -54,7 +54,7 @@ package final class LimitRejections: Sendable {
 
     package var problems: [String] {
         let now = SystemClock.now
-        return logged.withLock { $0 }.values.filter { now < $0.time + Self.findingLifetime }
+        return lastLogged.withLock { $0 }.values.filter { now < $0.time + Self.findingLifetime }
             .map { "a request was recently rejected: \($0.message)" }.sorted()
     }
 }

@@ -5,7 +5,7 @@ package protocol Monitor: Sendable {
     /// Returns whether clients should be routed to this node.
     func readiness() async -> HealthStatus
     /// Returns whether the node can stop now without taking a partition below min ISR, or the quorum below a majority.
-    func safetyOfStop() async -> HealthStatus
+    func safeToStopStatus() async -> HealthStatus
     /// Adds all metrics; counters are never reset.
     func measure(into samples: inout MetricSamples) async
 }

@@ -77,7 +77,7 @@ package struct RaftService: Sendable {
         _ path: String, in router: inout Router,
         read: @escaping @Sendable (Request) -> (clusterID: String, PeerRequest)
     ) {
-        router.register(path, maxRequestBytes: Router.smallRequest) { [receive] call in
+        router.register(path, maxRequestBytes: Router.smallRequestBytes) { [receive] call in
             do throws(Failure) {
                 let (clusterID, request) = read(try call.decode(Request.self))
                 receive(request, clusterID) { result in

@@ -41,12 +41,14 @@ package struct ReflectionService: Sendable {
     private static let rateLimit = Mutex(TokenBucket())
 
     /// The first component of every path that this node serves, which for a method is its service.
-    private let served: Set<String>
+    private let servedServices: Set<String>
 
     /// Registers both versions of the service; they list the public services that `router` has so far.
     package static func register(in router: inout Router) {
-        let served = (router.paths + paths).map { String($0.dropFirst().prefix { $0 != "/" }) }
-        let service = ReflectionService(served: Set(served))
+        let servedServices = (router.paths + paths).map {
+            String($0.dropFirst().prefix { $0 != "/" })
+        }
+        let service = ReflectionService(servedServices: Set(servedServices))
         for path in paths {
             router.registerBidirectional(path, maxRequestBytes: maxRequestBytes) { call in
                 guard call.isGRPC else {
@@ -118,7 +120,7 @@ package struct ReflectionService: Sendable {
             }
             return field(ResponseField.extensionNumbers, field(1, [argument]))
         case .services:
-            let names = index.services.intersection(served).sorted()
+            let names = index.services.intersection(servedServices).sorted()
             return field(
                 ResponseField.services,
                 names.flatMap { field(1, field(1, [ByteBuffer(string: $0)])) })

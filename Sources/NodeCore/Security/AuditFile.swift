@@ -39,8 +39,8 @@ package final class AuditFile: Sendable {
         var error: String?
         var windowEnd = MonotonicTime.zero
         /// The rate-limited events in this window.
-        var counts: [Source: Int] = [:]
-        var total = 0
+        var failuresBySource: [Source: Int] = [:]
+        var totalFailures = 0
         /// The principals that were authorized for an administrative operation, and when each entry expires.
         var administrators: [Principal: MonotonicTime] = [:]
         /// The events dropped since the last `dropped` line.
@@ -106,7 +106,7 @@ package final class AuditFile: Sendable {
     /// Returns whether an event may represent a change, which exempts it from the rate limit and the short field limit.
     ///
     /// X10: any client can cause `unknown` by disconnecting, so it counts only for callers authorized for a change.
-    func mayBeChange(_ outcome: Outcome, of caller: Caller) -> Bool {
+    func mayHaveChangedState(_ outcome: Outcome, of caller: Caller) -> Bool {
         switch outcome {
         case .success, .partial: true
         case .unknown:
@@ -117,25 +117,28 @@ package final class AuditFile: Sendable {
 
     /// Queues a line; `fields` is not evaluated if the event is dropped.
     func write(_ event: Event, _ outcome: Outcome, of caller: Caller, fields: () -> Fields) {
-        let isChanged = mayBeChange(outcome, of: caller)
+        let isChanged = mayHaveChangedState(outcome, of: caller)
         let (source, now) = (
             Source(host: caller.host, principal: caller.principal), SystemClock.now
         )
         let isAdmitted = state.withLock { state in
             if now >= state.windowEnd {
-                (state.windowEnd, state.counts, state.total) = (now + Self.window, [:], 0)
+                (state.windowEnd, state.failuresBySource, state.totalFailures) = (
+                    now + Self.window, [:], 0
+                )
             }
             // X10: every event is written or counted. Half of the queue is reserved for applied changes.
             let isAdmitted =
                 isChanged
                 ? state.queue.count < Self.maxQueuedBytes
-                : state.queue.count < Self.maxQueuedBytes / 2 && state.total < Self.maxFailures
-                    && state.counts[source, default: 0] < Self.maxFailuresPerSource
+                : state.queue.count < Self.maxQueuedBytes / 2
+                    && state.totalFailures < Self.maxFailures
+                    && state.failuresBySource[source, default: 0] < Self.maxFailuresPerSource
             if !isAdmitted {
                 state.dropped[event, default: 0] += 1
             } else if !isChanged {
-                state.counts[source, default: 0] += 1
-                state.total += 1
+                state.failuresBySource[source, default: 0] += 1
+                state.totalFailures += 1
             }
             return isAdmitted
         }

@@ -35,8 +35,8 @@ package final class AuditLog: Sendable {
     package let file: AuditFile?
     private let logger: Logger
     // A lock, because requests are denied on all event loops.
-    private let current = Mutex(Interval())
-    private let recent = Mutex<[Denial]>([])
+    private let currentInterval = Mutex(Interval())
+    private let recentDenialBuffer = Mutex<[Denial]>([])
 
     init(logger: Logger, file: AuditFile? = nil) {
         self.logger = logger
@@ -79,15 +79,19 @@ package final class AuditLog: Sendable {
 
     private func log(_ caller: Caller, _ event: String, _ reason: String) {
         let (now, host) = (SystemClock.now, caller.host)
-        let (isNew, suppressed) = current.withLock { current in
-            let suppressed = now >= current.end ? current.suppressed : 0
-            if now >= current.end { current = Interval(end: now + Self.interval) }
-            let isBelowLimit = current.loggedReasons[host].map { $0.count < Self.maxLinesPerHost }
-            guard isBelowLimit ?? (current.loggedReasons.count < Self.maxHosts) else {
-                current.suppressed += 1
+        let (isNew, suppressed) = currentInterval.withLock { currentInterval in
+            let suppressed = now >= currentInterval.end ? currentInterval.suppressed : 0
+            if now >= currentInterval.end { currentInterval = Interval(end: now + Self.interval) }
+            let isBelowLimit = currentInterval.loggedReasons[host].map {
+                $0.count < Self.maxLinesPerHost
+            }
+            guard isBelowLimit ?? (currentInterval.loggedReasons.count < Self.maxHosts) else {
+                currentInterval.suppressed += 1
                 return (false, suppressed)
             }
-            return (current.loggedReasons[host, default: []].insert(reason).inserted, suppressed)
+            return (
+                currentInterval.loggedReasons[host, default: []].insert(reason).inserted, suppressed
+            )
         }
         if suppressed > 0 {
             logger.warning(
@@ -99,11 +103,11 @@ package final class AuditLog: Sendable {
         let denial = Denial(
             timestamp: SystemClock.unixMilliseconds, caller: caller, event: event,
             reason: String(decoding: reason.utf8.prefix(Self.maxReasonBytes), as: UTF8.self))
-        recent.withLock { $0 = [denial] + $0.prefix(Self.maxRecent - 1) }
+        recentDenialBuffer.withLock { $0 = [denial] + $0.prefix(Self.maxRecent - 1) }
     }
 
     /// The most recently logged denials, newest first.
-    var recentDenials: [Denial] { recent.withLock { $0 } }
+    var recentDenials: [Denial] { recentDenialBuffer.withLock { $0 } }
 
     func changeRequested(_ caller: Caller, for change: String) {
         logger.notice(

@@ -8,9 +8,9 @@ import Synchronization
 /// Authenticates callers by certificate, password, token or cluster secret; thread-safe.
 package final class Authenticator: Sendable {
     /// The state of a password that differs from the user's last verified one.
-    private enum Guess: Equatable {
+    private enum PasswordAttempt: Equatable {
         /// The guess is charged to the budget, and this connection is waiting for its verification.
-        case counted(ObjectIdentifier)
+        case charged(ObjectIdentifier)
         case wrong
     }
 
@@ -19,7 +19,7 @@ package final class Authenticator: Sendable {
         /// The fingerprint of each user's last verified password, so that PBKDF2 runs only once for it.
         var fingerprints: [Principal: [UInt8]] = [:]
         /// Keyed by fingerprint, so that repeating one wrong password consumes no budget.
-        var guesses: [[UInt8]: Guess] = [:]
+        var passwordAttempts: [[UInt8]: PasswordAttempt] = [:]
         var verifiedTokens = VerifiedTokens()
     }
 
@@ -30,10 +30,10 @@ package final class Authenticator: Sendable {
         var nodePrincipals: Set<Principal>
     }
 
-    private static let maxGuesses = 10_000
+    private static let maxPasswordAttempts = 10_000
 
     /// `nil` if token authentication is disabled.
-    package let tokens: (rules: TokenValidator, keys: SigningKeySource)?
+    package let tokens: (validator: TokenValidator, keys: SigningKeySource)?
     /// Whether nodes are distinguished from clients, by the cluster secret or by their certificates.
     package let authenticatesNodes: Bool
     private let authorizer: Authorizer
@@ -56,7 +56,7 @@ package final class Authenticator: Sendable {
                 mechanisms: configuration.mechanisms(ofListener: name),
                 mapping: try PrincipalMapping(
                     configuration.forListener(name).principalMappingRules ?? "DEFAULT"),
-                nodePrincipals: configuration.trustedNodes(onListener: name))
+                nodePrincipals: configuration.trustedNodePrincipals(onListener: name))
         }
         let secrets = try configuration.clusterSecretFile.map(ClusterSecrets.read) ?? []
         secretHashes = secrets.map { Digest.sha256.hash(Array($0.utf8)) }
@@ -125,7 +125,7 @@ package final class Authenticator: Sendable {
         guard user.isCheapToCompare else {
             throw audited(Self.wrongPassword(user), of: caller, by: "password", as: user)
         }
-        let (image, principal) = (try users(), Principal(name: user))
+        let (image, principal) = (try accessImage(), Principal(name: user))
         let defaultMechanism =
             image.credentialShapes.keys.map(\.mechanism).min { $0.rawValue < $1.rawValue }
             ?? .sha256
@@ -135,11 +135,11 @@ package final class Authenticator: Sendable {
         let (mechanism, credential) = known ?? (defaultMechanism, decoy)
         let fingerprint = credential.fingerprint(of: password, mechanism)
         return try audited(caller, by: "password", as: user) { () throws(Failure) in
-            if try needsCheck(fingerprint, of: user, from: caller) {
+            if try needsVerification(fingerprint, of: user, from: caller) {
                 try withinBudget(of: caller) { () throws(Failure) in
                     let matches = credential.matches(password, mechanism)
                     state.withLock { state in
-                        state.guesses[fingerprint] = matches ? nil : .wrong
+                        state.passwordAttempts[fingerprint] = matches ? nil : .wrong
                         if matches { state.fingerprints[principal] = fingerprint }
                     }
                     guard matches else { throw Self.wrongPassword(user) }
@@ -150,22 +150,26 @@ package final class Authenticator: Sendable {
     }
 
     /// Returns `false` for the user's last verified password; otherwise charges the password as a guess.
-    private func needsCheck(
+    private func needsVerification(
         _ fingerprint: [UInt8], of user: String, from caller: Caller
     ) throws(Failure) -> Bool {
-        let (payer, now) = (Principal(name: user.truncated), SystemClock.now)
+        let (chargedUser, now) = (Principal(name: user.truncated), SystemClock.now)
         return try state.withLock { state throws(Failure) in
-            if state.guesses[fingerprint] == .wrong { throw Self.wrongPassword(user) }
-            let isCounted = state.guesses[fingerprint] == .counted(caller.connection)
+            if state.passwordAttempts[fingerprint] == .wrong { throw Self.wrongPassword(user) }
+            let isCharged = state.passwordAttempts[fingerprint] == .charged(caller.connection)
             // X10: guesses are rate-limited. The correct password queues too, or the delay would reveal wrong ones.
-            if !isCounted { try state.budget.admitGuess(at: payer, by: caller, now: now) }
+            if !isCharged {
+                try state.budget.admitPasswordAttempt(for: chargedUser, by: caller, now: now)
+            }
             if state.fingerprints[Principal(name: user)]?.constantTimeEquals(fingerprint) == true {
                 return false
             }
-            if !isCounted {
-                state.budget.chargeWrongPassword(user: payer, host: caller.host, now: now)
-                if state.guesses.count >= Self.maxGuesses { state.guesses = [:] }
-                state.guesses[fingerprint] = .counted(caller.connection)
+            if !isCharged {
+                state.budget.chargeWrongPassword(user: chargedUser, host: caller.host, now: now)
+                if state.passwordAttempts.count >= Self.maxPasswordAttempts {
+                    state.passwordAttempts = [:]
+                }
+                state.passwordAttempts[fingerprint] = .charged(caller.connection)
             }
             return true
         }
@@ -175,7 +179,7 @@ package final class Authenticator: Sendable {
         _ caller: Caller, _ mechanism: ScramMechanism, first: String
     ) throws(Failure) -> ScramChallenge {
         try audited(caller, by: "password") { () throws(Failure) in
-            try ScramChallenge(mechanism, first: first, in: try users(), saltKey: saltKey)
+            try ScramChallenge(mechanism, first: first, in: try accessImage(), saltKey: saltKey)
         }
     }
 
@@ -183,14 +187,14 @@ package final class Authenticator: Sendable {
     package func identify(
         _ caller: Caller, challenge: ScramChallenge, last: String
     ) throws(Failure) -> (Caller, String) {
-        let (payer, now) = (Principal(name: challenge.user.truncated), SystemClock.now)
+        let (chargedUser, now) = (Principal(name: challenge.user.truncated), SystemClock.now)
         return try audited(caller, by: "password", as: challenge.user) { () throws(Failure) in
             try state.withLock { state throws(Failure) in
-                try state.budget.admitGuess(at: payer, by: caller, now: now)
+                try state.budget.admitPasswordAttempt(for: chargedUser, by: caller, now: now)
             }
             guard let serverFinal = challenge.respond(to: last) else {
                 state.withLock {
-                    $0.budget.chargeWrongPassword(user: payer, host: caller.host, now: now)
+                    $0.budget.chargeWrongPassword(user: chargedUser, host: caller.host, now: now)
                 }
                 throw Self.wrongPassword(challenge.user)
             }
@@ -218,7 +222,7 @@ package final class Authenticator: Sendable {
         }
         do throws(Failure) {
             let (user, end) = try withinBudget(of: caller) { () throws(Failure) in
-                try tokens.rules.check(token, keys: keys, now: now)
+                try tokens.validator.check(token, keys: keys, now: now)
             }
             state.withLock { $0.verifiedTokens.add(token, user: user, end: end, keys: keys) }
             if lookup == .differentSignature {
@@ -250,7 +254,7 @@ package final class Authenticator: Sendable {
         return caller.authenticated(as: .node, by: .node)
     }
 
-    private func users() throws(Failure) -> AccessImage {
+    private func accessImage() throws(Failure) -> AccessImage {
         guard let image = authorizer.image else { throw Authorizer.notReady }
         return image
     }
@@ -376,7 +380,7 @@ extension Authenticator: CallAuthenticator {
             if authorizer.mode == .enforce,
                 !authorizer.policy.superUsers.contains(caller.principal.name)
             {
-                _ = try users()
+                _ = try accessImage()
             }
         }
     }

@@ -17,7 +17,7 @@ package final class Authorizer: Sendable {
     let allowsTopicDeletion: Bool
     package let audit: AuditLog
     // A lock, because the control loop replaces the value that all loops read.
-    private let published = Mutex<AccessImage?>(nil)
+    private let publishedImage = Mutex<AccessImage?>(nil)
     private let changeCount = Atomic(0)
 
     /// The default configuration allows everything.
@@ -36,7 +36,7 @@ package final class Authorizer: Sendable {
     /// The users, ACLs and quotas; `nil` until this node has caught up with the metadata after startup.
     ///
     /// A stale image would admit deleted users, and reject new ones with errors that clients do not retry.
-    var image: AccessImage? { published.withLock { $0 } }
+    var image: AccessImage? { publishedImage.withLock { $0 } }
 
     /// Increases whenever an earlier decision may have become invalid; constant unless ACLs are enforced.
     ///
@@ -46,7 +46,7 @@ package final class Authorizer: Sendable {
     /// Publishes the latest image; called on the control loop.
     package func update(_ image: AccessImage) {
         guard image != self.image else { return }
-        published.withLock { $0 = image }
+        publishedImage.withLock { $0 = image }
         if mode == .enforce { changeCount.add(1, ordering: .releasing) }
     }
 
@@ -88,7 +88,7 @@ package final class Authorizer: Sendable {
             if mode != .off { try check(pattern: pattern, of: caller) }
         }
         guard !caller.isNode, let grants = caller.grants as? Grants else { return }
-        if permission.isForChange { grants.markAsChange() }
+        if permission.isMutation { grants.markAsMutating() }
         if mode == .enforce { grants.record(permission, at: version) }
     }
 
@@ -141,14 +141,14 @@ package final class Authorizer: Sendable {
             .topic(prefix.isEmpty ? "*" : prefix), isPrefix: !prefix.isEmpty)
         try check(.describe, scope, isNameInRequest: true, of: caller)
         guard !caller.isNode, let image else { return }
-        let hiding = policy.denial(
+        let narrowerDenial = policy.denial(
             of: .describe, onTopicsUnder: prefix, user: caller.principal.name, host: caller.host,
             in: image, where: { !InternalTopics.contains($0) && expression.matches($0) })
-        guard let hiding else { return }
+        guard let narrowerDenial else { return }
         // X8: the error omits the topic's name, which the ACL hides.
         let denied =
             "\(caller.principal) may not describe all topics that '\(pattern.truncated)' can match"
-        try deny(caller, .describe, scope.resource, denied, hiding, redacted: denied)
+        try deny(caller, .describe, scope.resource, denied, narrowerDenial, redacted: denied)
     }
 
     private func check(
@@ -189,7 +189,7 @@ package final class Authorizer: Sendable {
             operation: operation.name, resource: resource)
         guard mode == .enforce else { return }
         throw Failure(
-            resource.kind.denial,
+            resource.kind.authorizationErrorCode,
             redacted == nil && aclsAllow(.describe, .cluster, to: caller)
                 ? "\(denied): \(decision.reason)"
                 : "\(redacted ?? denied); ask an operator to look up the missing ACL in the audit log"

@@ -50,8 +50,8 @@ package struct ChangeAudit {
     }
 
     /// Whether the request may have changed something, based on `failure`.
-    package var mayBeChange: Bool {
-        file.mayBeChange(outcome([failure?.code].compactMap { $0 }, ofParts: 0), of: caller)
+    package var mayHaveChangedState: Bool {
+        file.mayHaveChangedState(outcome([failure?.code].compactMap { $0 }, ofParts: 0), of: caller)
     }
 
     private func outcome(_ codes: [ErrorCode], ofParts count: Int) -> AuditFile.Outcome {

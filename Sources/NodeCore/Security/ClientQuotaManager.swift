@@ -19,8 +19,8 @@ package final class ClientQuotaManager: Sendable {
 
     /// Charges a request and, for a produce request, its size.
     ///
-    /// - Returns: whether the caller has a quota on request time, so that `count(time:of:)` is needed too.
-    package func count(_ kind: QuotaKind, requestBytes: Int, of caller: Caller) -> Bool {
+    /// - Returns: whether the caller has a quota on request time, so that `charge(time:of:)` is needed too.
+    package func charge(_ kind: QuotaKind, requestBytes: Int, of caller: Caller) -> Bool {
         withLedger { ledger, image, now in
             ledger.charge(1, .requests, to: caller.name, in: image, now: now)
             if kind == .produce {
@@ -31,14 +31,14 @@ package final class ClientQuotaManager: Sendable {
     }
 
     /// Charges the time that the connection's event loop took to decode and start a request.
-    package func count(time: Duration, of caller: Caller) {
+    package func charge(time: Duration, of caller: Caller) {
         withLedger { ledger, image, now in
             ledger.charge(Int(time.nanoseconds), .requestTime, to: caller.name, in: image, now: now)
         }
     }
 
     /// Charges partitions that were created or deleted.
-    package func count(mutations: Int, of caller: Caller) {
+    package func charge(mutations: Int, of caller: Caller) {
         guard mutations > 0, !caller.isNode else { return }
         withLedger { ledger, image, now in
             ledger.charge(mutations, .mutations, to: caller.name, in: image, now: now)
@@ -57,7 +57,7 @@ package final class ClientQuotaManager: Sendable {
     }
 
     /// Charges fetched bytes, and returns the throttle for the next fetch.
-    package func count(fetchedBytes: Int, of caller: Caller) -> Throttle? {
+    package func charge(fetchedBytes: Int, of caller: Caller) -> Throttle? {
         withLedger { ledger, image, now in
             ledger.charge(fetchedBytes, .fetch, to: caller.name, in: image, now: now)
             return ledger.throttle(.fetch, of: caller.name, in: image, now: now)

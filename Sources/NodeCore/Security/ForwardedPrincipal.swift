@@ -8,7 +8,7 @@ extension Principal {
 
     /// The header that names the client of a forwarded request, in Base64 because a name may contain any character.
     package var forwardingHeader: (String, String) {
-        (Self.forwardingHeaderName, Data(asOwner.name.utf8).base64EncodedString())
+        (Self.forwardingHeaderName, Data(asQuotaOwner.name.utf8).base64EncodedString())
     }
 }
 

@@ -8,7 +8,7 @@ package enum Permission: Hashable, Sendable {
     /// Describe on every topic that the pattern can match.
     case subscription(pattern: String)
 
-    var isForChange: Bool {
+    var isMutation: Bool {
         guard case .operation(let operation, _) = self else { return false }
         return operation != .read && operation != .describe && operation != .describeConfigs
     }
@@ -24,11 +24,11 @@ package final class Grants: RevocableGrants {
         /// The oldest `Authorizer.version` at which one of the permissions was checked.
         var version = Int.max
         /// The request may already have changed something.
-        var isChange = false
+        var isMutating = false
         var exemptUntil: MonotonicTime?
     }
 
-    private static let exemption = Duration.seconds(5)
+    private static let revocationExemptionPeriod = Duration.seconds(5)
 
     private let caller: Caller
     private let authorizer: Authorizer
@@ -53,23 +53,23 @@ package final class Grants: RevocableGrants {
     }
 
     /// Records that the request may take effect from now on, so its client must receive the result.
-    func markAsChange() { state.withLock { $0.isChange = true } }
+    func markAsMutating() { state.withLock { $0.isMutating = true } }
 
     /// Clears the permissions once the request no longer depends on them.
     package func removeAll() { state.withLock { $0.permissions = [] } }
 
     /// Gives a request that changes users or ACLs a few seconds to respond, since it may revoke its own access.
-    func exemptBriefly() {
-        let end = SystemClock.now + Self.exemption
+    func exemptFromRevocationBriefly() {
+        let end = SystemClock.now + Self.revocationExemptionPeriod
         state.withLock { $0.exemptUntil = $0.exemptUntil ?? end }
     }
 
     package func revocation(isResponding: Bool) -> Failure? {
         let version = authorizer.version
-        let (isChange, exemptUntil, isStale) = state.withLock {
-            ($0.isChange, $0.exemptUntil, $0.version < version)
+        let (isMutating, exemptUntil, isStale) = state.withLock {
+            ($0.isMutating, $0.exemptUntil, $0.version < version)
         }
-        if isResponding, isChange { return nil }
+        if isResponding, isMutating { return nil }
         if let exemptUntil, SystemClock.now < exemptUntil { return nil }
         guard authenticator.isCurrent(caller) else {
             // NETWORK_EXCEPTION makes a client with a newer credential retry.
@@ -80,7 +80,7 @@ package final class Grants: RevocableGrants {
         }
         guard isStale, let denial = checkPermissions(at: version) else { return nil }
         // Clients assume that a denied request changed nothing.
-        return isChange
+        return isMutating
             ? Failure(
                 .networkException,
                 "a permission was revoked while the request was in progress; it may have taken effect: "

@@ -8,7 +8,7 @@ package import RPC
 package struct NodeSecurity: Sendable {
     package let authorizer: Authorizer
     package let authenticator: Authenticator
-    package let usage: ClientQuotaManager
+    package let quotaManager: ClientQuotaManager
     /// The credentials for requests to other nodes.
     package let credentials: CallCredentials
     /// The context of each TLS listener, by name.
@@ -18,10 +18,10 @@ package struct NodeSecurity: Sendable {
     package init(_ configuration: NodeConfiguration, logger: Logger) throws {
         authorizer = Authorizer(configuration, logger: logger)
         authenticator = try Authenticator(configuration, authorizer: authorizer)
-        usage = ClientQuotaManager(authorizer)
+        quotaManager = ClientQuotaManager(authorizer)
         credentials = try CallCredentials(ofNode: configuration, logger: logger.of(.connections))
         try authorizer.audit.file?.create()
-        if let path = configuration.clusterSecretFile, ClusterSecrets.isExposed(path) {
+        if let path = configuration.clusterSecretFile, ClusterSecrets.isAccessibleToOthers(path) {
             logger.warning(
                 "other users can read or write the cluster secret file; restrict it to its owner with chmod 600",
                 metadata: ["path": "\(path)"])
@@ -30,8 +30,8 @@ package struct NodeSecurity: Sendable {
         for name in configuration.tlsListenerNames {
             let settings = configuration.forListener(name)
             let role = TLSContext.Role.server(
-                requestsCertificate: settings.clientCertificates != .disabled,
-                requiresCertificate: settings.clientCertificates == .required)
+                requestsCertificate: settings.clientAuth != .disabled,
+                requiresCertificate: settings.clientAuth == .required)
             contexts[name] = try TLSContext(role, settings)
         }
         serverTLS = contexts

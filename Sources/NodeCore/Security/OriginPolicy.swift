@@ -9,12 +9,12 @@ import Essentials
 /// cannot control.
 package struct OriginPolicy: Sendable {
     /// The hosts in `console.hosts`.
-    private let trusted: Set<String>
-    private let own: Set<String>
+    private let trustedHosts: Set<String>
+    private let listenerHosts: Set<String>
 
     package init(_ configuration: NodeConfiguration) {
-        trusted = Set(configuration.consoleHosts)
-        own = Set(
+        trustedHosts = Set(configuration.consoleHosts)
+        listenerHosts = Set(
             (configuration.listeners + configuration.advertisedListeners).map {
                 $0.endpoint.host.lowercased()
             })
@@ -30,7 +30,7 @@ package struct OriginPolicy: Sendable {
         let parts = origin.lowercased().split(separator: "://", maxSplits: 1)
         let address = parts.count == 2 ? String(parts[1]) : ""
         let host = Endpoint(address)?.host ?? address
-        if trusted.contains(host) { return nil }
+        if trustedHosts.contains(host) { return nil }
         let isSame = site.map { $0 == "same-origin" } ?? (address == authority?.lowercased())
         if isSame, !host.isEmpty, parts.first == "https" || isSafeFromRebinding(host) { return nil }
         return Failure(
@@ -41,7 +41,7 @@ package struct OriginPolicy: Sendable {
 
     private func isSafeFromRebinding(_ host: String) -> Bool {
         // Browsers treat a host of only digits and dots as an IPv4 address; an IPv6 address has no dot.
-        own.contains(host) || !host.contains(".") || host.hasSuffix(".localhost")
+        listenerHosts.contains(host) || !host.contains(".") || host.hasSuffix(".localhost")
             || host.allSatisfy { $0 == "." || ("0"..."9").contains($0) }
     }
 }

@@ -38,7 +38,8 @@ extension Router {
     /// Meters the calls of clients and throttles them by their quotas.
     ///
     /// - Parameter authenticatesNodes: if `false`, the forwarded header is trusted from any caller.
-    package mutating func applyQuotas(_ usage: ClientQuotaManager, authenticatesNodes: Bool) {
+    package mutating func applyQuotas(_ quotaManager: ClientQuotaManager, authenticatesNodes: Bool)
+    {
         intercept { path, isStreaming, handler in
             let kind: QuotaKind
             switch MethodAccess.of(path) {
@@ -49,16 +50,17 @@ extension Router {
                 if call.caller.isNode || !authenticatesNodes && call.isForwarded {
                     return handler(call)
                 }
-                Self.throttle(call, kind, isStreaming: isStreaming, usage, then: handler)
+                Self.throttle(call, kind, isStreaming: isStreaming, quotaManager, then: handler)
             }
         }
     }
 
     private static func throttle(
-        _ call: ServerCall, _ kind: QuotaKind, isStreaming: Bool, _ usage: ClientQuotaManager,
+        _ call: ServerCall, _ kind: QuotaKind, isStreaming: Bool,
+        _ quotaManager: ClientQuotaManager,
         then handler: @escaping (ServerCall) -> Void
     ) {
-        let throttle = usage.throttle(kind, of: call.caller)
+        let throttle = quotaManager.throttle(kind, of: call.caller)
         if let throttle {
             // Unlike a timeout, a rejection gives the reason and shows that the call had no effect.
             let remaining =
@@ -72,17 +74,17 @@ extension Router {
             call.throttleDescription = "\(throttle)"
         }
         var handler = handler
-        if usage.count(kind, requestBytes: call.request.readableBytes, of: call.caller) {
+        if quotaManager.charge(kind, requestBytes: call.request.readableBytes, of: call.caller) {
             handler = { [handler] call in
                 let start = SystemClock.now
                 handler(call)
-                usage.count(time: SystemClock.now - start, of: call.caller)
+                quotaManager.charge(time: SystemClock.now - start, of: call.caller)
             }
         }
-        let isThrottled = { usage.throttle(kind, of: call.caller) != nil }
+        let isThrottled = { quotaManager.throttle(kind, of: call.caller) != nil }
         if kind == .fetch {
             call.onSend = { bytes in
-                let next = usage.count(fetchedBytes: bytes, of: call.caller)
+                let next = quotaManager.charge(fetchedBytes: bytes, of: call.caller)
                 if let next, isStreaming { call.pause(for: next.wait, while: isThrottled) }
             }
         }

@@ -18,7 +18,7 @@ package final class SigningKeySource: Sendable {
     private struct State {
         var keys: SigningKeys?
         var lastAttempt: MonotonicTime?
-        var isUrgent = false
+        var isRefreshRequested = false
     }
 
     private static let refreshInterval = Duration.seconds(300)
@@ -67,7 +67,7 @@ package final class SigningKeySource: Sendable {
         return keys
     }
 
-    func refreshSoon() { state.withLock { $0.isUrgent = true } }
+    func refreshSoon() { state.withLock { $0.isRefreshRequested = true } }
 
     /// Reloads the keys; a URL is fetched only when a refresh is due.
     package func refresh() async throws {
@@ -79,13 +79,14 @@ package final class SigningKeySource: Sendable {
             json = try await Download.get(target, from: server, tls: tls)
         }
         let keys = try SigningKeys(json: json)
-        state.withLock { ($0.keys, $0.isUrgent) = (keys, false) }
+        state.withLock { ($0.keys, $0.isRefreshRequested) = (keys, false) }
     }
 
     private func startAttemptIfDue() -> Bool {
         state.withLock { state in
             let interval =
-                state.isUrgent || state.keys == nil ? Self.minRefreshInterval : Self.refreshInterval
+                state.isRefreshRequested || state.keys == nil
+                ? Self.minRefreshInterval : Self.refreshInterval
             if let last = state.lastAttempt, SystemClock.now - last < interval { return false }
             state.lastAttempt = SystemClock.now
             return true

@@ -9,20 +9,20 @@ struct ElectionStallMonitor {
 
     /// The last time that this controller led or had leader contact, or else the first check.
     private var lastContact: MonotonicTime?
-    private var lastNotice: MonotonicTime?
+    private var lastLoggedAt: MonotonicTime?
 
     /// Returns whether a message is due; called every second.
     mutating func isDue(hasLeaderContact: Bool, now: MonotonicTime) -> Bool {
         guard !hasLeaderContact, let lastContact else {
             lastContact = now
-            lastNotice = nil
+            lastLoggedAt = nil
             return false
         }
         return now - lastContact >= Self.gracePeriod
-            && lastNotice.map { now - $0 >= Self.interval } ?? true
+            && lastLoggedAt.map { now - $0 >= Self.interval } ?? true
     }
 
-    mutating func markLogged(at now: MonotonicTime) { lastNotice = now }
+    mutating func markLogged(at now: MonotonicTime) { lastLoggedAt = now }
 
     /// Returns why no leader is elected; `nil` during the grace period, or if the cause is unknown.
     ///
@@ -37,7 +37,7 @@ struct ElectionStallMonitor {
                 + "\(subject) and run `millrace storage accept-quorum` there; committed metadata may be "
                 + "lost then (see Deploy/disaster-recovery.md)"
         }
-        if raft.lostEnd != nil {
+        if raft.lostAcknowledgedEnd != nil {
             return
                 "this controller has lost metadata that it had acknowledged, and does not vote for a "
                 + "controller that may lack it. \(lastResort("this controller"))"
@@ -50,7 +50,7 @@ struct ElectionStallMonitor {
         if others.count - unreachable.count + 1 < voters.majority {
             return
                 "\(voters.majority) of \(voters.count) voters are needed, and these do not respond: "
-                + "\(unreachable.listed). Start them, or check the network; `millrace quorum status` shows "
+                + "\(unreachable.commaSeparated). Start them, or check the network; `millrace quorum status` shows "
                 + "their addresses"
         }
         if raft.election.integrity == .unknown, isIntact.values.contains(true) {
@@ -62,6 +62,6 @@ struct ElectionStallMonitor {
         guard raft.election.integrity == .known, !withLostState.isEmpty else { return nil }
         return
             "these controllers report no record of earlier votes, so they vote only after they have "
-            + "followed a leader: \(withLostState.listed). \(lastResort("each of them"))"
+            + "followed a leader: \(withLostState.commaSeparated). \(lastResort("each of them"))"
     }
 }

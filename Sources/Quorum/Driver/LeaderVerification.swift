@@ -7,7 +7,7 @@ import Essentials
 /// before it fails. It changes no local state in either case.
 struct LeaderVerification {
     /// How long to reject leaders before failing, in fetch timeouts; far longer than a stale leader lasts.
-    private static let refusalTimeouts = 5
+    private static let maxRejectionFetchTimeouts = 5
 
     /// The verified leader and its epoch.
     private var verified: (leader: NodeID, epoch: LeaderEpoch)?
@@ -32,11 +32,11 @@ struct LeaderVerification {
         rejectingSince = nil
     }
 
-    mutating func refuseLeader(now: MonotonicTime, fetchTimeout: Duration) -> Decision {
+    mutating func rejectLeader(now: MonotonicTime, fetchTimeout: Duration) -> Decision {
         let isFirst = rejectingSince == nil
         let since = rejectingSince ?? now
         rejectingSince = since
-        return now - since < fetchTimeout * Self.refusalTimeouts
+        return now - since < fetchTimeout * Self.maxRejectionFetchTimeouts
             ? .searchAgain(isFirst: isFirst) : .fail
     }
 

@@ -11,7 +11,7 @@ enum MetadataLogFailureAction: Hashable {
     case fail(QuorumError)
 
     /// The inputs to the decision.
-    struct Facts {
+    struct Context {
         /// Whether the quorum relies on this replica's log; an observer's log is only a copy.
         var isController: Bool
         /// An earlier failure that took the directory offline.
@@ -22,13 +22,13 @@ enum MetadataLogFailureAction: Hashable {
     }
 
     /// Decides after a failed read or write.
-    init(_ error: LogError, _ facts: Facts) {
+    init(_ error: LogError, _ context: Context) {
         // It is unknown what a failed sync has lost, so nothing more may be acknowledged from this disk.
-        if let failure = facts.directoryFailure {
+        if let failure = context.directoryFailure {
             self = .fail(.storage(failure))
             return
         }
-        guard facts.isController else {
+        guard context.isController else {
             self = .reopen
             return
         }
@@ -41,18 +41,18 @@ enum MetadataLogFailureAction: Hashable {
             // Another replica's batches were invalid, and the log is unchanged.
             self = .reopen
         case .corruptBatch, .missingRecords, .corrupt:
-            self = .refetch(.corruptLog(path: facts.folder, at: facts.offset))
+            self = .refetch(.corruptLog(path: context.folder, at: context.offset))
         case .io, .offline, .offsetOutOfRange, .inUse, .unexpectedFile, .closed:
             self = .fail(.storage(error))
         }
     }
 
     /// Decides after a failed attempt to reopen the log.
-    init(opening error: QuorumError, _ facts: Facts) {
+    init(opening error: QuorumError, _ context: Context) {
         switch error {
-        case .storage(let failure): self.init(failure, facts)
+        case .storage(let failure): self.init(failure, context)
         case .corruptLog, .corruptSnapshot, .missingSnapshot:
-            self = facts.isController ? .refetch(error) : .fail(error)
+            self = context.isController ? .refetch(error) : .fail(error)
         case .corruptState, .unreadable,
             .invalidOptions, .otherCluster, .diverged, .stopped, .notLeader, .batchTooLarge,
             .refused, .unknownOutcome, .replacedQuorum:

@@ -19,7 +19,7 @@ struct PeerAddresses {
     private let listener: Endpoint?
     private let bootstrapServers: [Endpoint]
     /// The addresses that leaders have reported; they override the voter set.
-    private var learned: [NodeID: Endpoint] = [:]
+    private var learnedEndpoints: [NodeID: Endpoint] = [:]
     /// The number of consecutive failed vote requests, per voter.
     private var failedAttempts: [NodeID: Int] = [:]
     /// The current voter set, by id.
@@ -45,7 +45,7 @@ struct PeerAddresses {
             let index = Int(Self.firstBootstrapID) - Int(id.rawValue)
             return bootstrapServers.indices.contains(index) ? bootstrapServers[index] : nil
         }
-        return learned[id] ?? set?[id].map { Endpoint(host: $0.host, port: $0.port) }
+        return learnedEndpoints[id] ?? set?[id].map { Endpoint(host: $0.host, port: $0.port) }
     }
 
     /// Whether an address from a message is well-formed.
@@ -57,13 +57,15 @@ struct PeerAddresses {
     /// Records the address that a leader reported.
     mutating func learn(_ endpoint: Endpoint, of leader: NodeID) {
         guard leader >= 0, leader != local, Self.isUsable(endpoint) else { return }
-        if learned[leader] == nil, learned.count >= Self.maxLearned { learned = [:] }
-        learned[leader] = endpoint
+        if learnedEndpoints[leader] == nil, learnedEndpoints.count >= Self.maxLearned {
+            learnedEndpoints = [:]
+        }
+        learnedEndpoints[leader] = endpoint
     }
 
     /// Applies a new voter set; a changed entry overrides the learned address.
-    mutating func adopt(_ set: [Voter]) {
-        for voter in set where voters[voter.id] != voter { learned[voter.id] = nil }
+    mutating func updateVoters(_ set: [Voter]) {
+        for voter in set where voters[voter.id] != voter { learnedEndpoints[voter.id] = nil }
         voters = Dictionary(uniqueKeysWithValues: set.map { ($0.id, $0) })
     }
 
@@ -88,13 +90,13 @@ struct PeerAddresses {
     }
 
     /// Records that the voter responded at the address of `destination`.
-    mutating func found(_ voter: NodeID, at destination: NodeID, in set: VoterSet?) {
+    mutating func recordVoteResponse(_ voter: NodeID, at destination: NodeID, in set: VoterSet?) {
         failedAttempts[voter] = nil
         guard destination != voter, let address = address(of: destination, in: set) else { return }
-        learned[voter] = address
+        learnedEndpoints[voter] = address
     }
 
-    mutating func missed(_ voter: NodeID) {
+    mutating func recordVoteFailure(_ voter: NodeID) {
         failedAttempts[voter, default: 0] &+= 1
     }
 }

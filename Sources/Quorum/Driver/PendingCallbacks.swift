@@ -11,7 +11,7 @@ struct PendingCallbacks {
         let timeout: Scheduled<Void>
     }
 
-    struct HandOver {
+    struct LeadershipTransfer {
         /// The epoch that this node leads, or led.
         let epoch: LeaderEpoch
         let complete: (Result<(leader: NodeID, epoch: LeaderEpoch), QuorumError>) -> Void
@@ -25,7 +25,7 @@ struct PendingCallbacks {
     /// Waiting for the records below `end` to be delivered.
     var confirmedReads: [(end: Offset, complete: (Result<Offset, QuorumError>) -> Void)] = []
     /// Waiting for this leader to resign.
-    var transfers: [RequestToken: HandOver] = [:]
+    var transfers: [RequestToken: LeadershipTransfer] = [:]
     /// Waiting for the successor to be elected.
-    var handOvers: [RequestToken: HandOver] = [:]
+    var awaitingSuccessor: [RequestToken: LeadershipTransfer] = [:]
 }

@@ -2,7 +2,7 @@ import Essentials
 import Raft
 import Storage
 
-/// An input to a quorum node; every event passes through `QuorumNode.admit`, in order.
+/// An input to a quorum node; every event passes through `QuorumNode.handle`, in order.
 enum QuorumEvent: Sendable {
     /// A request from another replica, with the token for its response.
     case request(PeerRequest, RequestToken)

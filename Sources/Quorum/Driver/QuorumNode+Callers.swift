@@ -50,29 +50,29 @@ extension QuorumNode {
     package func read(_ completion: @escaping (Result<Offset, QuorumError>) -> Void) {
         eventLoop.preconditionInEventLoop()
         guard let running else { return completion(.failure(.stopped)) }
-        guard running.leading != nil else { return completion(.failure(notLeader)) }
+        guard running.leadingEpoch != nil else { return completion(.failure(notLeader)) }
         let token = newToken()
-        running.waiting.reads[token] = completion
+        running.callbacks.reads[token] = completion
         handle(.caller(.read(token)))
     }
 
     func readConfirmed(_ token: RequestToken, in running: QuorumSession) {
-        guard let complete = running.waiting.reads.removeValue(forKey: token) else { return }
-        running.waiting.confirmedReads.append((highWatermark, complete))
+        guard let complete = running.callbacks.reads.removeValue(forKey: token) else { return }
+        running.callbacks.confirmedReads.append((highWatermark, complete))
         completeReads(running)
     }
 
     func readRefused(_ token: RequestToken, in running: QuorumSession) {
-        guard let complete = running.waiting.reads.removeValue(forKey: token) else { return }
+        guard let complete = running.callbacks.reads.removeValue(forKey: token) else { return }
         let leader = leader == options.local ? nil : leader
         complete(.failure(.notLeader(leader, epoch: epoch)))
     }
 
     /// Completes the confirmed reads whose records have all been delivered.
     func completeReads(_ running: QuorumSession) {
-        let due = running.waiting.confirmedReads.filter { $0.end <= deliveredOffset }
+        let due = running.callbacks.confirmedReads.filter { $0.end <= deliveredOffset }
         guard !due.isEmpty else { return }
-        running.waiting.confirmedReads.removeAll { $0.end <= deliveredOffset }
+        running.callbacks.confirmedReads.removeAll { $0.end <= deliveredOffset }
         for read in due { read.complete(.success(read.end)) }
     }
 
@@ -96,7 +96,7 @@ extension QuorumNode {
     ) {
         eventLoop.preconditionInEventLoop()
         guard let running else { return completion(.failure(.stopped)) }
-        guard let leading = running.leading else { return completion(.failure(notLeader)) }
+        guard let leading = running.leadingEpoch else { return completion(.failure(notLeader)) }
         if let successor {
             func refuse(_ code: ErrorCode, _ reason: String) {
                 completion(
@@ -109,7 +109,7 @@ extension QuorumNode {
             }
             switch running.raft.checkSuccessor(successor, requestedAt: requestedAt, now: now) {
             case .passed: break
-            case .silent: return refuse(.invalidRequest, "is down or unreachable")
+            case .unresponsive: return refuse(.invalidRequest, "is down or unreachable")
             case .lagging: return refuse(.invalidRequest, "is behind in the metadata log")
             case .pending where eventLoop.now + Self.changeRetryBackoff >= deadline:
                 return refuse(.requestTimedOut, "has not fetched the whole log in time")
@@ -125,15 +125,15 @@ extension QuorumNode {
         let token = newToken()
         let timeout = eventLoop.scheduleTask(deadline: deadline) {
             let waiting =
-                running.waiting.transfers.removeValue(forKey: token)
-                ?? running.waiting.handOvers.removeValue(forKey: token)
+                running.callbacks.transfers.removeValue(forKey: token)
+                ?? running.callbacks.awaitingSuccessor.removeValue(forKey: token)
             waiting?.complete(
                 .failure(
                     .unknownOutcome(
                         "no other controller became the leader in time; run `millrace quorum status`"
                     )))
         }
-        running.waiting.transfers[token] = PendingCallbacks.HandOver(
+        running.callbacks.transfers[token] = PendingCallbacks.LeadershipTransfer(
             epoch: leading, complete: completion, timeout: timeout)
         handle(.caller(.transferLeadership(to: successor, token)))
     }
@@ -141,11 +141,11 @@ extension QuorumNode {
     func transferred(
         _ token: RequestToken, _ outcome: TransferOutcome, in running: QuorumSession
     ) {
-        guard let waiter = running.waiting.transfers.removeValue(forKey: token) else { return }
+        guard let waiter = running.callbacks.transfers.removeValue(forKey: token) else { return }
         let failure: QuorumError
         switch outcome {
         case .handedOver:
-            running.waiting.handOvers[token] = waiter
+            running.callbacks.awaitingSuccessor[token] = waiter
             return completeTransfers()
         case .notLeader(let leader, let epoch):
             failure = .notLeader(leader, epoch: epoch)
@@ -173,9 +173,9 @@ extension QuorumNode {
     /// Completes the pending transfers once a later epoch has a leader.
     func completeTransfers() {
         guard let running, let leader else { return }
-        let done = running.waiting.handOvers.filter { epoch > $0.value.epoch }
+        let done = running.callbacks.awaitingSuccessor.filter { epoch > $0.value.epoch }
         for token in done.keys.sorted(by: { $0.rawValue < $1.rawValue }) {
-            guard let waiter = running.waiting.handOvers.removeValue(forKey: token) else {
+            guard let waiter = running.callbacks.awaitingSuccessor.removeValue(forKey: token) else {
                 continue
             }
             waiter.timeout.cancel()
@@ -187,15 +187,15 @@ extension QuorumNode {
 
     /// Fails every caller that still waits on this session.
     func failCallers(_ error: QuorumError, of last: QuorumSession) {
-        let all = last.waiting
-        last.waiting = PendingCallbacks()
+        let all = last.callbacks
+        last.callbacks = PendingCallbacks()
         for change in all.changes.values {
             change.timeout.cancel()
             change.complete(.failure(error))
         }
-        for handOver in Array(all.transfers.values) + Array(all.handOvers.values) {
-            handOver.timeout.cancel()
-            handOver.complete(.failure(error))
+        for transfer in Array(all.transfers.values) + Array(all.awaitingSuccessor.values) {
+            transfer.timeout.cancel()
+            transfer.complete(.failure(error))
         }
         for complete in all.reads.values { complete(.failure(error)) }
         for read in all.confirmedReads { read.complete(.failure(error)) }

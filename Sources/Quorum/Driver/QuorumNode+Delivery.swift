@@ -28,7 +28,7 @@ extension QuorumNode {
             case .load(let id):
                 load(id, in: running)
             case .startedLeading(let epoch):
-                running.leading = epoch
+                running.leadingEpoch = epoch
                 listener?.startedLeading(epoch: epoch)
             case .stoppedLeading(let epoch):
                 stoppedLeading(epoch, in: running)

@@ -54,7 +54,7 @@ extension QuorumNode {
         let number = running.number
         let truncations = running.raft.log.truncations
         let end =
-            running.raft.lostEnd == nil
+            running.raft.lostAcknowledgedEnd == nil
             ? EpochEnd(
                 epoch: running.raft.log.epoch(before: ticket.end), endOffset: ticket.end) : nil
         let acknowledged = running.acknowledged
@@ -80,7 +80,7 @@ extension QuorumNode {
         case .running: break
         case .stopping: return origin.log.completeFlush(ticket)
         // The log is closed.
-        case .created, .away, .corrupt, .ended: return
+        case .created, .reopening, .corrupt, .ended: return
         }
         origin.log.completeFlush(ticket)
         step(.logDurable(end: ticket.end, truncations: truncations))
@@ -129,7 +129,7 @@ extension QuorumNode {
 
     /// Restores the commit checkpoint from disk, unless a commit is already known.
     func restoreCommit(_ snapshot: SnapshotID?) {
-        guard !options.isController, commit.known == nil else { return }
+        guard !options.isController, commit.latest == nil else { return }
         do throws(FileError) {
             commit.restore(try ObservedCommit.read(from: options.directoryPath, fileSystem))
         } catch {

@@ -85,7 +85,7 @@ extension QuorumNode {
         case .leaderChanged(let leader, let epoch):
             leaderChanged(leader, epoch: epoch)
         case .startedLeading(let epoch):
-            running.levels = [:]
+            running.supportedLevels = [:]
             deliver(.startedLeading(epoch), in: running)
         case .stoppedLeading(let epoch):
             deliver(.stoppedLeading(epoch), in: running)
@@ -150,15 +150,15 @@ extension QuorumNode {
 
     func votersChanged(_ set: VoterSet?) {
         let voters = set?.voters ?? []
-        addresses.adopt(voters)
+        addresses.updateVoters(voters)
         logger.info("quorum voters", metadata: ["voters": "\(voters)"])
         listener?.votersChanged(voters)
         reportOwnAddress()
     }
 
     func stoppedLeading(_ epoch: LeaderEpoch, in running: QuorumSession) {
-        guard running.leading == epoch else { return }
-        running.leading = nil
+        guard running.leadingEpoch == epoch else { return }
+        running.leadingEpoch = nil
         listener?.stoppedLeading(epoch: epoch)
     }
 

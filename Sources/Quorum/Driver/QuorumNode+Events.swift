@@ -16,19 +16,19 @@ extension QuorumNode {
     func handle(_ event: QuorumEvent) {
         trace(event)
         switch event {
-        case .request(let request, let token): take(request, token)
-        case .response(let result, let context): take(result, to: context)
-        case .addressUnknown(let context): failed(context)
+        case .request(let request, let token): handleRequest(request, token)
+        case .response(let result, let context): handleResponse(result, to: context)
+        case .addressUnknown(let context): handleUnknownAddress(context)
         case .connectionLost(let peer): step(.connectionLost(to: peer))
         case .probeResponse(let response): handleProbeResponse(response)
-        case .disk(let report, let number): take(report, number)
+        case .disk(let report, let number): handleDiskReport(report, number)
         case .commitWritten: commit.endWriting()
-        case .timer(let timer): take(timer)
-        case .caller(let call): take(call)
+        case .timer(let timer): handleTimer(timer)
+        case .caller(let call): handleCall(call)
         }
     }
 
-    private func take(_ timer: QuorumTimer) {
+    private func handleTimer(_ timer: QuorumTimer) {
         switch timer {
         case .stateMachine:
             running?.timer = nil
@@ -44,7 +44,7 @@ extension QuorumNode {
         }
     }
 
-    private func take(_ call: QuorumCall) {
+    private func handleCall(_ call: QuorumCall) {
         switch call {
         case .read(let token): step(.read(token))
         case .transferLeadership(let successor, let token):
@@ -63,7 +63,7 @@ extension QuorumNode {
         eventLoop.execute { self.handle(.disk(report, session: number)) }
     }
 
-    private func take(_ report: DiskReport, _ number: Int) {
+    private func handleDiskReport(_ report: DiskReport, _ number: Int) {
         guard let session = session(number) else { return }
         switch report {
         case .electionWritten(let write, let error):
@@ -96,7 +96,7 @@ extension QuorumNode {
         let last: QuorumSession?
         switch phase {
         case .running(let running), .stopping(let running): last = running
-        case .away(let absence): last = absence.previous
+        case .reopening(let reopenState): last = reopenState.previous
         case .corrupt(let corrupt): last = corrupt.previous
         case .created, .ended: return nil
         }

@@ -32,7 +32,7 @@ extension QuorumNode {
         if let reason = electionStall.reason(running.raft, now: now) {
             return [HealthFinding("no controller can be elected: \(reason)")]
         }
-        if running.raft.lostEnd != nil {
+        if running.raft.lostAcknowledgedEnd != nil {
             return [
                 HealthFinding(
                     "it is fetching metadata that it had lost, and cannot vote yet; keep the other "
@@ -61,26 +61,28 @@ extension QuorumNode {
         let wallClock = SystemClock.unixMilliseconds
         let timestamp = { (time: MonotonicTime) in wallClock - (now - time).milliseconds }
         func replica(
-            _ id: NodeID, _ directory: DirectoryID?, held: Offset?, lastFetch: MonotonicTime?,
+            _ id: NodeID, _ directory: DirectoryID?, endOffset: Offset?, lastFetch: MonotonicTime?,
             lastCaughtUp: MonotonicTime?
         ) -> QuorumDescription.Replica {
             let voter = raft.voterSet?[id]
             return QuorumDescription.Replica(
                 id: id, directory: directory ?? voter?.directory, host: voter?.host,
-                port: voter?.port, logEndOffset: held,
+                port: voter?.port, logEndOffset: endOffset,
                 lastFetchTimestamp: lastFetch.map(timestamp),
                 lastCaughtUpTimestamp: lastCaughtUp.map(timestamp))
         }
         func replica(_ id: NodeID, _ progress: ReplicaProgress) -> QuorumDescription.Replica {
             replica(
-                id, progress.directory, held: progress.endOffset, lastFetch: progress.lastFetch,
+                id, progress.directory, endOffset: progress.endOffset,
+                lastFetch: progress.lastFetch,
                 lastCaughtUp: progress.lastCaughtUp)
         }
         var voters = leader.voters.map { replica($0, $1) }
         if raft.isVoter {
             voters.append(
                 replica(
-                    options.local, options.directory, held: raft.log.durableEnd, lastFetch: now,
+                    options.local, options.directory, endOffset: raft.log.durableEnd,
+                    lastFetch: now,
                     lastCaughtUp: now))
         }
         return QuorumDescription.Leading(

@@ -11,13 +11,13 @@ extension QuorumNode {
         switch phase {
         case .running(let running):
             running.raft.leader.flatMap { isVerified($0) ? $0 : nil }
-        case .away(let absence): absence.election?.leader
+        case .reopening(let reopenState): reopenState.election?.leader
         case .created, .corrupt, .stopping, .ended: nil
         }
     }
 
     func isVerified(_ leader: NodeID) -> Bool {
-        options.isController || commit.known == nil
+        options.isController || commit.latest == nil
             || verification.hasVerified(leader, in: epoch)
     }
 
@@ -58,7 +58,7 @@ extension QuorumNode {
             listener?.leaderChanged(leader, epoch: epoch)
             send(request, to: leader, id: context.id, in: running)
         case .different(let finding):
-            refuseLeader(finding)
+            rejectLeader(finding)
         case .unknown:
             step(.requestFailed(context.id))
         }
@@ -70,26 +70,26 @@ extension QuorumNode {
             let other = fetchResponse.leader,
             running.raft.leader == nil
         else { return }
-        if let commit = commit.known, fetchResponse.epoch < commit.epoch {
-            refuseLeader(
+        if let commit = commit.latest, fetchResponse.epoch < commit.epoch {
+            rejectLeader(
                 "controller \(other) leads them in epoch \(fetchResponse.epoch), but records up to offset "
                     + "\(commit.endOffset) in epoch \(commit.epoch) were committed")
         } else if verification.mayForgetEpoch(now: now, fetchTimeout: options.fetchTimeout) {
-            leave(running, backTo: nil)
+            leave(running, resumingWith: nil)
         }
     }
 
     /// Rejects a leader whose log differs from the one that this observer has followed, or lacks part of it.
-    func refuseLeader(_ finding: String) {
+    func rejectLeader(_ finding: String) {
         guard let running else { return }
-        switch verification.refuseLeader(now: now, fetchTimeout: options.fetchTimeout) {
+        switch verification.rejectLeader(now: now, fetchTimeout: options.fetchTimeout) {
         case .searchAgain(let isFirst):
             if isFirst {
                 logger.error(
                     "the controllers lack metadata that was committed; looking for others that have it",
                     metadata: ["finding": "\(finding)"])
             }
-            leave(running, backTo: nil)
+            leave(running, resumingWith: nil)
         case .fail:
             failPermanently(.replacedQuorum(finding))
         }

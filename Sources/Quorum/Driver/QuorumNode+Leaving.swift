@@ -9,7 +9,7 @@ extension QuorumNode {
     /// The delay before the log is reopened.
     private static let retryDelay = TimeAmount.seconds(1)
     /// The additional delay while a disk operation is still in progress.
-    private static let reopenPause = TimeAmount.milliseconds(100)
+    private static let diskBusyBackoff = TimeAmount.milliseconds(100)
 
     /// Handles a failed read or write, after which the state machine no longer matches the log.
     ///
@@ -18,7 +18,7 @@ extension QuorumNode {
     ///
     /// - Parameter origin: the session that started the operation.
     func storageFailed(_ error: LogError, in origin: QuorumSession) {
-        let action = MetadataLogFailureAction(error, storageFacts)
+        let action = MetadataLogFailureAction(error, failureContext)
         switch phase {
         case .running(let running) where running === origin:
             logger.error(
@@ -28,19 +28,19 @@ extension QuorumNode {
             case .reopen:
                 let election = ElectionState(
                     epoch: running.raft.election.epoch, leader: running.raft.leader)
-                leave(running, backTo: options.isController ? nil : election)
+                leave(running, resumingWith: options.isController ? nil : election)
             case .refetch(let reason): awaitRefetch(after: reason)
             case .fail(let reason): failPermanently(reason)
             }
-        case .running, .away, .corrupt:
+        case .running, .reopening, .corrupt:
             // That state machine is gone, but the next one would use the same disk.
             if case .fail(let reason) = action { failPermanently(reason) }
         case .created, .stopping, .ended: break
         }
     }
 
-    var storageFacts: MetadataLogFailureAction.Facts {
-        MetadataLogFailureAction.Facts(
+    var failureContext: MetadataLogFailureAction.Context {
+        MetadataLogFailureAction.Context(
             isController: options.isController, directoryFailure: directory?.health.failure,
             folder: metadataFolder, offset: deliveredOffset)
     }
@@ -57,19 +57,20 @@ extension QuorumNode {
         // A controller that refetches its log has applied more than the log holds, as an observer may have.
         CommittedRecords(
             end: committedOffset(of: session),
-            isController: options.isController && session.raft.lostEnd == nil)
+            isController: options.isController && session.raft.lostAcknowledgedEnd == nil)
     }
 
     /// Handles a leader whose log contradicts records known to be committed.
     func handleDivergence(_ finding: String) {
-        options.isController ? failPermanently(.diverged(finding)) : refuseLeader(finding)
+        options.isController ? failPermanently(.diverged(finding)) : rejectLeader(finding)
     }
 
     /// Leaves the quorum temporarily.
     ///
     /// - Parameter election: the state that an observer resumes with; `nil` to rediscover the leader.
-    func leave(_ running: QuorumSession, backTo election: ElectionState?) {
-        end(running, .away(QuorumPhase.Absence(previous: running, election: election)))
+    func leave(_ running: QuorumSession, resumingWith election: ElectionState?) {
+        endSession(
+            running, .reopening(QuorumPhase.ReopenState(previous: running, election: election)))
         if election == nil { listener?.leaderChanged(nil, epoch: lastKnown.epoch) }
         reopen(after: Self.retryDelay)
     }
@@ -79,8 +80,8 @@ extension QuorumNode {
         switch phase {
         case .running(let running):
             logger.critical("this node stays out of the quorum: \(error)")
-            end(running, .ended)
-        case .away, .corrupt:
+            endSession(running, .ended)
+        case .reopening, .corrupt:
             logger.critical("this node stays out of the quorum: \(error)")
             phase = .ended
         case .created, .stopping, .ended: return
@@ -90,11 +91,11 @@ extension QuorumNode {
     }
 
     /// Ends a session whose log is unusable.
-    func end(_ running: QuorumSession, _ next: QuorumPhase) {
+    func endSession(_ running: QuorumSession, _ next: QuorumPhase) {
         lastKnown = LastKnown(running.raft)
         phase = next
         announceResignation(running)
-        finish(
+        failPendingRequests(
             running, requests: .unavailable,
             callers: .unknownOutcome("this controller's disk is currently unusable; try again"))
         closeSnapshots(running)
@@ -102,7 +103,7 @@ extension QuorumNode {
     }
 
     /// Fails all pending requests and callers of a session.
-    func finish(
+    func failPendingRequests(
         _ last: QuorumSession, requests refusal: PendingRequest.Refusal, callers error: QuorumError
     ) {
         last.timer?.scheduled.cancel()
@@ -112,7 +113,7 @@ extension QuorumNode {
         let requests = last.requests
         last.requests = [:]
         for request in requests.values { request.refuse(refusal) }
-        if let leading = last.leading { stoppedLeading(leading, in: last) }
+        if let leading = last.leadingEpoch { stoppedLeading(leading, in: last) }
         failCallers(error, of: last)
     }
 
@@ -142,14 +143,14 @@ extension QuorumNode {
     }
 
     func reopen() {
-        guard case .away(let absence) = phase else { return }
+        guard case .reopening(let reopenState) = phase else { return }
         // Earlier disk operations must complete before the log is read again.
-        guard !absence.previous.isUsingDisk else { return reopen(after: Self.reopenPause) }
+        guard !reopenState.previous.isUsingDisk else { return reopen(after: Self.diskBusyBackoff) }
         if let failure = directory?.health.failure { return failPermanently(.storage(failure)) }
         do throws(QuorumError) {
-            try open(backTo: absence.election)
+            try open(resumingWith: reopenState.election)
         } catch {
-            switch MetadataLogFailureAction(opening: error, storageFacts) {
+            switch MetadataLogFailureAction(opening: error, failureContext) {
             case .reopen:
                 logger.error("the metadata log can't be opened", metadata: ["error": "\(error)"])
                 return reopen(after: Self.retryDelay)

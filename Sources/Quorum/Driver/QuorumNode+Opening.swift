@@ -27,7 +27,7 @@ extension QuorumNode {
     /// Opens the log and joins the quorum.
     ///
     /// - Parameter election: an observer's state from before it temporarily left the quorum.
-    func open(backTo election: ElectionState?) throws(QuorumError) {
+    func open(resumingWith election: ElectionState?) throws(QuorumError) {
         let config = raftConfig
         if let problem = config.problem { throw .invalidOptions(problem) }
         let stored = options.isController ? try storedElection() : election
@@ -52,10 +52,11 @@ extension QuorumNode {
         let local = ReplicaKey(id: options.local, directory: options.directory)
         let raft = RaftNode(
             local: local, voters: loaded.voters, bootstrap: addresses.bootstrapIDs, config: config,
-            election: stored ?? .initial, log: loaded.state, acknowledged: voteBound(stored),
+            election: stored ?? .initial, log: loaded.state,
+            acknowledged: minCandidateLogEnd(stored),
             snapshot: loaded.snapshot,
             generator: SeededGenerator(seed: .random(in: .min ... .max)), now: now)
-        if raft.lostEnd != nil {
+        if raft.lostAcknowledgedEnd != nil {
             logger.error(
                 "this controller has lost metadata that it had acknowledged; refetching it",
                 metadata: ["from": "\(raft.log.endOffset)"])
@@ -122,7 +123,7 @@ extension QuorumNode {
     ///
     /// R27: after a quarantine the file is all that limits the votes of an empty log. If it exists and can't be read,
     /// the strictest bound applies, until this controller has caught up with a leader.
-    private func voteBound(_ stored: ElectionState?) -> EpochEnd? {
+    private func minCandidateLogEnd(_ stored: ElectionState?) -> EpochEnd? {
         if let end = lastAcknowledgedEnd() { return end }
         guard options.isController, let stored else { return nil }
         let directory = options.directoryPath
@@ -142,7 +143,7 @@ extension QuorumNode {
         guard options.isController else { return nil }
         do throws(FileError) {
             let checkpoint = try AcknowledgedEnd(in: options.directoryPath, fileSystem)
-            if raft.lostEnd == nil, raft.log.endOffset > 0 {
+            if raft.lostAcknowledgedEnd == nil, raft.log.endOffset > 0 {
                 try checkpoint.restart(
                     at: EpochEnd(epoch: raft.log.lastEpoch, endOffset: raft.log.endOffset))
             }

@@ -22,7 +22,7 @@ extension QuorumNode {
     ) {
         // Before following a leader, verify that it has the records known to be committed.
         if peer == session.raft.leader, !isVerified(peer),
-            let commit = commit.known
+            let commit = commit.latest
         {
             return verifyLeader(peer, commit, before: request, id: id, in: session)
         }
@@ -58,15 +58,15 @@ extension QuorumNode {
 
     // MARK: Responses
 
-    func take(_ result: Result<PeerResponse, Failure>, to context: PeerRequestContext) {
+    func handleResponse(_ result: Result<PeerResponse, Failure>, to context: PeerRequestContext) {
         // Request ids restart with each session.
         guard let running, running.number == context.session else { return }
         switch context.purpose {
         case .raft(let request):
             do throws(Failure) {
-                try take(try result.get(), to: context, request, in: running)
+                try handleResponse(try result.get(), to: context, request, in: running)
             } catch {
-                failed(context, request, error, in: running)
+                handleRequestFailure(context, request, error, in: running)
             }
         case .verification(let commit, let epoch, let request):
             completeVerification(
@@ -81,7 +81,7 @@ extension QuorumNode {
         }
     }
 
-    private func take(
+    private func handleResponse(
         _ response: PeerResponse, to context: PeerRequestContext, _ request: RaftRequest,
         in running: QuorumSession
     ) throws(Failure) {
@@ -89,7 +89,7 @@ extension QuorumNode {
         addresses.recordContact(with: context.destination, at: now)
         switch request {
         case .vote:
-            addresses.found(
+            addresses.recordVoteResponse(
                 context.peer, at: context.destination, in: running.raft.voterSet)
         case .fetch: fetchBytes = min(fetchBytes * 2, options.maxFetchBytes)
         case .beginQuorumEpoch, .endQuorumEpoch, .fetchSnapshot: break
@@ -137,7 +137,7 @@ extension QuorumNode {
         }
     }
 
-    private func failed(
+    private func handleRequestFailure(
         _ context: PeerRequestContext, _ request: RaftRequest, _ error: Failure,
         in running: QuorumSession
     ) {
@@ -153,7 +153,7 @@ extension QuorumNode {
             return failPermanently(.otherCluster(error.message))
         }
         switch request {
-        case .vote: addresses.missed(context.peer)
+        case .vote: addresses.recordVoteFailure(context.peer)
         case .fetch, .fetchSnapshot:
             guard error.status == .deadlineExceeded else { break }
             // The response may have been too large to arrive within the timeout.
@@ -165,7 +165,7 @@ extension QuorumNode {
     }
 
     /// Handles a request that could not be sent.
-    func failed(_ context: PeerRequestContext) {
+    func handleUnknownAddress(_ context: PeerRequestContext) {
         guard let running, running.number == context.session else { return }
         switch context.purpose {
         case .raft, .verification: step(.requestFailed(context.id))

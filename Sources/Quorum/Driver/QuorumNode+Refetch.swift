@@ -11,9 +11,9 @@ struct CorruptLog {
     /// The session in which the corruption was found; `nil` if it was found at the start.
     var previous: QuorumSession?
     /// When the log was last found corrupt.
-    let since: MonotonicTime
+    let detectedAt: MonotonicTime
     /// When this controller stopped fetching.
-    var leftAt: MonotonicTime
+    var leftQuorumAt: MonotonicTime
     /// Whether there is evidence of another controller in the cluster.
     var hasPeers: Bool
     /// The controller that was last named as the leader.
@@ -60,17 +60,18 @@ extension QuorumNode {
         let hasPeers =
             options.bootstrapServers.count > 1 || voters.contains { $0.id != options.local }
         var corrupt = CorruptLog(
-            error: error, since: now, leftAt: now, hasPeers: hasPeers, leader: lastLeader)
+            error: error, detectedAt: now, leftQuorumAt: now, hasPeers: hasPeers, leader: lastLeader
+        )
         switch phase {
         case .running(let running):
             corrupt.previous = running
-            end(running, .corrupt(corrupt))
-        case .away(let absence):
-            corrupt.previous = absence.previous
+            endSession(running, .corrupt(corrupt))
+        case .reopening(let reopenState):
+            corrupt.previous = reopenState.previous
             phase = .corrupt(corrupt)
         case .corrupt(let earlier):
             corrupt.hasPeers = earlier.hasPeers
-            corrupt.leftAt = earlier.leftAt
+            corrupt.leftQuorumAt = earlier.leftQuorumAt
             phase = .corrupt(corrupt)
         case .created: phase = .corrupt(corrupt)
         case .stopping, .ended: return
@@ -95,12 +96,12 @@ extension QuorumNode {
     func continueAwaitingRefetch() {
         guard case .corrupt(let corrupt) = phase else { return }
         // A leader contacts a silent voter at least once in each fetch timeout.
-        if !corrupt.hasPeers, now - corrupt.leftAt >= options.fetchTimeout * 3 {
+        if !corrupt.hasPeers, now - corrupt.leftQuorumAt >= options.fetchTimeout * 3 {
             return failPermanently(corrupt.error)
         }
         // The wait before a quarantine must fit between two openings, since a successful one restarts it.
         let interval = max(Self.reopenInterval, options.fetchTimeout * 2 + .seconds(5))
-        if now - corrupt.since >= interval, corrupt.previous?.isUsingDisk != true {
+        if now - corrupt.detectedAt >= interval, corrupt.previous?.isUsingDisk != true {
             reopenCorruptLog()
         }
         guard case .corrupt = phase else { return }
@@ -155,7 +156,7 @@ extension QuorumNode {
             return
         }
         // R13: a leader that has not resigned by now has a majority without this controller's earlier fetches.
-        guard now - corrupt.leftAt > options.fetchTimeout * 2 else { return }
+        guard now - corrupt.leftQuorumAt > options.fetchTimeout * 2 else { return }
         do throws(QuorumError) {
             let epoch = max(
                 try storedElection().epoch, lastAcknowledgedEnd()?.epoch ?? 0, lastKnown.epoch)
@@ -192,7 +193,7 @@ extension QuorumNode {
 
     private func reopenCorruptLog() {
         do throws(QuorumError) {
-            try open(backTo: nil)
+            try open(resumingWith: nil)
         } catch {
             return openingFailed(error)
         }
@@ -200,7 +201,7 @@ extension QuorumNode {
     }
 
     private func openingFailed(_ error: QuorumError) {
-        switch MetadataLogFailureAction(opening: error, storageFacts) {
+        switch MetadataLogFailureAction(opening: error, failureContext) {
         case .reopen:
             logger.error("the metadata log can't be replaced yet", metadata: ["error": "\(error)"])
         case .refetch(let reason): awaitRefetch(after: reason)

@@ -41,7 +41,7 @@ extension QuorumNode {
         handle(.request(request, token))
     }
 
-    func take(_ request: PeerRequest, _ token: RequestToken) {
+    func handleRequest(_ request: PeerRequest, _ token: RequestToken) {
         guard let running else { return }
         switch request.content {
         case .raft(let content):

@@ -153,7 +153,7 @@ extension QuorumNode {
         } catch {
             logger.warning(
                 "a metadata snapshot can't be read", metadata: ["error": "\(error)"])
-            running.snapshots.served.removeAll { $0.id == id }
+            running.snapshots.servedFiles.removeAll { $0.id == id }
             outcome = .notFound
         }
         let response = FetchSnapshotResponse(
@@ -180,12 +180,12 @@ extension QuorumNode {
     private func open(
         _ id: SnapshotID, in running: QuorumSession
     ) throws(FileError) -> ServedSnapshot {
-        if let known = running.snapshots.served.first(where: { $0.id == id }) { return known }
+        if let known = running.snapshots.servedFiles.first(where: { $0.id == id }) { return known }
         let file = try fileSystem.open(path(of: id), .readOnly)
         let served = ServedSnapshot(id: id, file: file, size: try file.size())
-        running.snapshots.served.append(served)
-        if running.snapshots.served.count > Self.maxServedFiles {
-            running.snapshots.served.removeFirst()
+        running.snapshots.servedFiles.append(served)
+        if running.snapshots.servedFiles.count > Self.maxServedFiles {
+            running.snapshots.servedFiles.removeFirst()
         }
         return served
     }
@@ -193,6 +193,6 @@ extension QuorumNode {
     /// Releases the snapshot files of an ended session.
     func closeSnapshots(_ last: QuorumSession) {
         discardDownload(last)
-        last.snapshots.served = []
+        last.snapshots.servedFiles = []
     }
 }

@@ -31,10 +31,10 @@ extension QuorumNode {
         invariant(
             source.endOffset <= deliveredOffset,
             "a snapshot at \(source.endOffset) of a log handed out to \(deliveredOffset)")
-        take(source, in: running)
+        takeSnapshot(source, in: running)
     }
 
-    private func take(_ source: QuorumSnapshotSource, in running: QuorumSession) {
+    private func takeSnapshot(_ source: QuorumSnapshotSource, in running: QuorumSession) {
         let id = SnapshotID(
             endOffset: source.endOffset, epoch: running.raft.log.epoch(before: source.endOffset))
         let voters = running.raft.voters.set(before: id.endOffset)
@@ -109,7 +109,7 @@ extension QuorumNode {
         running.snapshots.logStart = nil
         let ticket: LogStartTicket
         do throws(LogError) {
-            guard let prepared = try running.log.prepareStart(at: start) else { return }
+            guard let prepared = try running.log.prepareLogStartAdvance(at: start) else { return }
             ticket = prepared
         } catch {
             return storageFailed(error, in: running)
@@ -132,7 +132,7 @@ extension QuorumNode {
         origin.diskWork.remove(.logStart)
         if let error { return storageFailed(error, in: origin) }
         guard isRunning(origin) else { return }
-        if let retired = origin.log.completeStart(ticket) { remove(retired, in: origin) }
+        if let retired = origin.log.completeLogStartAdvance(ticket) { remove(retired, in: origin) }
         if origin.log.startOffset >= ticket.start {
             removeObsoleteSnapshots(origin)
         } else if origin.snapshots.logStart == nil {
@@ -166,7 +166,7 @@ extension QuorumNode {
     func removeObsoleteSnapshots(_ running: QuorumSession) {
         let start = running.log.startOffset
         guard start > 0 else { return }
-        running.snapshots.served.removeAll { $0.id.endOffset < start }
+        running.snapshots.servedFiles.removeAll { $0.id.endOffset < start }
         threads.snapshots.submit { [self, metadataFolder] _ in
             do throws(FileError) {
                 for id in try SnapshotFile.all(in: metadataFolder, fileSystem)

@@ -79,7 +79,7 @@ extension QuorumNode {
     /// - Parameter start: only fetches from then on prove that a voter is live.
     private func execute(_ request: VoterRequest, since start: MonotonicTime) {
         guard let running else { return request.completion(.failure(.stopped)) }
-        guard let leading = running.leading else {
+        guard let leading = running.leadingEpoch else {
             return request.completion(.failure(.notLeader(leader, epoch: epoch)))
         }
         let plan = Result { () throws(VoterChangeError) in
@@ -104,7 +104,7 @@ extension QuorumNode {
                 ? continuation(of: request, with: plan.steps[1]) : request.completion
             trace(.caller(.changeVoters(step)))
             try append(step) { offset in
-                wait(for: offset, leading, request.deadline, committed, in: running)
+                awaitCommit(for: offset, leading, request.deadline, committed, in: running)
             }
         } catch {
             retry(request, after: error, since: start, in: running)
@@ -161,20 +161,20 @@ extension QuorumNode {
         perform(changeResult.effects, fetched: nil, in: running)
     }
 
-    private func wait(
+    private func awaitCommit(
         for offset: Offset, _ epoch: LeaderEpoch, _ deadline: NIODeadline,
         _ completion: @escaping (Result<[Voter], QuorumError>) -> Void, in running: QuorumSession
     ) {
         let token = newToken()
         let timeout = eventLoop.scheduleTask(deadline: deadline) {
-            guard let change = running.waiting.changes.removeValue(forKey: token) else { return }
+            guard let change = running.callbacks.changes.removeValue(forKey: token) else { return }
             change.complete(
                 .failure(
                     .unknownOutcome(
                         "the voter change was appended, but is not committed yet; check "
                             + "`millrace quorum status` before retrying")))
         }
-        running.waiting.changes[token] = PendingCallbacks.Change(
+        running.callbacks.changes[token] = PendingCallbacks.Change(
             offset: offset, epoch: epoch, complete: completion, timeout: timeout)
     }
 
@@ -193,11 +193,13 @@ extension QuorumNode {
         in running: QuorumSession, _ result: Result<[Voter], QuorumError>,
         where isOver: (PendingCallbacks.Change) -> Bool
     ) {
-        guard !running.waiting.changes.isEmpty else { return }
-        let over = running.waiting.changes.filter { isOver($0.value) }
+        guard !running.callbacks.changes.isEmpty else { return }
+        let over = running.callbacks.changes.filter { isOver($0.value) }
         for token in over.keys.sorted(by: { $0.rawValue < $1.rawValue }) {
             // An earlier completion may have ended the session and failed the remaining callers.
-            guard let change = running.waiting.changes.removeValue(forKey: token) else { continue }
+            guard let change = running.callbacks.changes.removeValue(forKey: token) else {
+                continue
+            }
             change.timeout.cancel()
             change.complete(result)
         }
@@ -237,7 +239,7 @@ extension QuorumNode {
     }
 
     private func update(_ voter: Voter, in running: QuorumSession) {
-        guard running.leading != nil else { return }
+        guard running.leadingEpoch != nil else { return }
         let change = VoterChange.update(voter)
         trace(.caller(.changeVoters(change)))
         do throws(VoterChangeError) {
@@ -259,17 +261,18 @@ extension QuorumNode {
         _ levels: ClosedRange<Int32>, of replica: ReplicaKey, in running: QuorumSession
     ) {
         guard case .leader = running.raft.role else { return }
-        if running.levels[replica] == nil, running.levels.count >= Self.maxLevels {
-            running.levels = [:]
+        if running.supportedLevels[replica] == nil, running.supportedLevels.count >= Self.maxLevels
+        {
+            running.supportedLevels = [:]
         }
-        running.levels[replica] = levels
+        running.supportedLevels[replica] = levels
     }
 
     /// The metadata levels supported by each observer that has fetched from this leader.
     package var observerLevels: [ReplicaKey: ClosedRange<Int32>] {
         guard let running else { return [:] }
-        guard let set = running.raft.voterSet else { return running.levels }
-        return running.levels.filter { !set.isVoter($0.key) }
+        guard let set = running.raft.voterSet else { return running.supportedLevels }
+        return running.supportedLevels.filter { !set.isVoter($0.key) }
     }
 
     /// Returns the metadata levels that a replica supports; `nil` if it has not fetched in this epoch.
@@ -277,6 +280,6 @@ extension QuorumNode {
         if replica.id == options.local, replica.directory.map({ $0 == options.directory }) ?? true {
             return options.metadataLevels
         }
-        return running?.levels[replica]
+        return running?.supportedLevels[replica]
     }
 }

@@ -6,7 +6,7 @@ package import Storage
 
 /// The driver of one metadata log replica: it connects `RaftNode` to the network, the disk and the clock.
 ///
-/// Inputs are `QuorumEvent`s and enter through `admit`; outputs are `RaftEffect`s and leave through `perform`.
+/// Inputs are `QuorumEvent`s and enter through `handle`; outputs are `RaftEffect`s and leave through `perform`.
 /// `QuorumPhase` holds the state of each phase; the fields here survive leaving and rejoining the quorum.
 ///
 /// Everything runs on the control loop. Other threads write to disk and report back, and the state machine holds every
@@ -115,7 +115,7 @@ package final class QuorumNode: @unchecked Sendable {
         peers.onDisconnect = { [weak self] peer in self?.handle(.connectionLost(to: peer)) }
         do throws(QuorumError) {
             if options.isController { directory = try lockDirectory() }
-            try open(backTo: nil)
+            try open(resumingWith: nil)
         } catch  where options.isController && error.requiresRefetch {
             awaitRefetch(after: error)
         } catch {
@@ -125,8 +125,8 @@ package final class QuorumNode: @unchecked Sendable {
             throw error
         }
         timers = [
-            repeated(.checkpoint, every: Self.checkpointInterval),
-            repeated(.everySecond, every: .seconds(1)),
+            scheduleRepeating(.checkpoint, every: Self.checkpointInterval),
+            scheduleRepeating(.everySecond, every: .seconds(1)),
         ]
         step(.timePassed)
     }
@@ -139,7 +139,8 @@ package final class QuorumNode: @unchecked Sendable {
         }
     }
 
-    private func repeated(_ timer: QuorumTimer, every interval: TimeAmount) -> RepeatedTask {
+    private func scheduleRepeating(_ timer: QuorumTimer, every interval: TimeAmount) -> RepeatedTask
+    {
         eventLoop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { [weak self] _ in
             self?.handle(.timer(timer))
         }
@@ -168,11 +169,11 @@ package final class QuorumNode: @unchecked Sendable {
     /// Leaves the quorum; disk operations in progress continue until the threads stop.
     private func leavePermanently() {
         switch phase {
-        case .created, .away, .corrupt: phase = .ended
+        case .created, .reopening, .corrupt: phase = .ended
         case .running(let running):
             phase = .stopping(running)
             lastKnown = LastKnown(running.raft)
-            finish(running, requests: .stopped, callers: .stopped)
+            failPendingRequests(running, requests: .stopped, callers: .stopped)
         case .stopping, .ended: break
         }
         peers.close()
@@ -181,7 +182,7 @@ package final class QuorumNode: @unchecked Sendable {
     /// Closes all files; no thread may be writing any more.
     private func closeFiles() {
         // If this fails, the next start uses an older checkpoint.
-        try? commit.unwritten?.write(to: options.directoryPath, fileSystem)
+        try? commit.pendingWrite?.write(to: options.directoryPath, fileSystem)
         do throws(LogError) {
             if case .stopping(let last) = phase {
                 try last.log.close(clean: true, committed: committedOffset(of: last))

@@ -5,9 +5,9 @@ import Raft
 /// The lifecycle phase of a quorum node, with that phase's state.
 ///
 /// - `created`: not started. `start` leads to `running`, or to `ended` if the log cannot be opened.
-/// - `running`: participates with an open log. Leads to `away` after a transient write error or when an observer
+/// - `running`: participates with an open log. Leads to `reopening` after a transient write error or when an observer
 ///   rejects its leader, to `stopping` on shutdown, and to `ended` after a fatal disk error.
-/// - `away`: reopens its log after a delay. Leads to `running`, or to `ended` after a fatal error.
+/// - `reopening`: reopens its log after a delay. Leads to `running`, or to `ended` after a fatal error.
 /// - `corrupt`: a controller found its log or a snapshot corrupt, in any phase above. Leads to `running` once there is
 ///   a leader to refetch from, or to `ended` if there is no other controller.
 /// - `stopping`: waits for pending disk operations, then closes its log. Leads to `ended`.
@@ -15,13 +15,13 @@ import Raft
 enum QuorumPhase {
     case created
     case running(QuorumSession)
-    case away(Absence)
+    case reopening(ReopenState)
     case corrupt(CorruptLog)
     case stopping(QuorumSession)
     case ended
 
     /// The state while the node is temporarily out of the quorum.
-    struct Absence {
+    struct ReopenState {
         /// Its disk operations must complete before the log is reopened.
         let previous: QuorumSession
         /// An observer's state when its disk failed; it keeps naming that leader and returns to it.
@@ -66,9 +66,9 @@ final class QuorumSession: @unchecked Sendable {
     var proposals: [ByteBuffer] = []
     /// Inbound requests that wait for the state machine's response.
     var requests: [RequestToken: PendingRequest] = [:]
-    var waiting = PendingCallbacks()
+    var callbacks = PendingCallbacks()
     /// The metadata levels supported by each replica that fetches from this leader.
-    var levels: [ReplicaKey: ClosedRange<Int32>] = [:]
+    var supportedLevels: [ReplicaKey: ClosedRange<Int32>] = [:]
     /// Whether an update of this voter's address is in flight.
     var isReportingAddress = false
 
@@ -80,7 +80,7 @@ final class QuorumSession: @unchecked Sendable {
     var timer: (scheduled: Scheduled<Void>, deadline: MonotonicTime)?
     var deliveries = DeliveryQueue()
     /// The epoch of the last `startedLeading` delivered to the listener, while it leads.
-    var leading: LeaderEpoch?
+    var leadingEpoch: LeaderEpoch?
     var snapshots: SnapshotState
 
     init(

@@ -18,7 +18,7 @@ struct SnapshotState {
     var logStart: Offset?
     var download = SnapshotTransfer.none
     /// The open files of the snapshots being served.
-    var served: [ServedSnapshot] = []
+    var servedFiles: [ServedSnapshot] = []
 
     init(newest: SnapshotID?, now: MonotonicTime) {
         self.newest = newest

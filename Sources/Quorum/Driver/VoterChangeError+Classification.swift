@@ -77,8 +77,8 @@ extension VoterChangeError {
                 .refused(
                     .invalidRequest,
                     "this change would leave the quorum without a leader: the voters would be "
-                        + "\(set.ids.listed), of which \(set.majority) must be live and caught up, and these "
-                        + "are not: \(missing.listed). Start them, or remove those that are gone for good "
+                        + "\(set.ids.commaSeparated), of which \(set.majority) must be live and caught up, and these "
+                        + "are not: \(missing.commaSeparated). Start them, or remove those that are gone for good "
                         + "first; `millrace quorum replication` shows them. --force skips this check"
                 ), .briefly
             )
@@ -94,7 +94,7 @@ extension VoterChangeError {
             return (
                 .refused(
                     .invalidVoterKey,
-                    "several directories follow the metadata log as node \(id): \(directories.listed); "
+                    "several directories follow the metadata log as node \(id): \(directories.commaSeparated); "
                         + "name one of them, as in ID@HOST:PORT/DIRECTORY-ID"), .briefly
             )
         }
@@ -112,5 +112,5 @@ extension QuorumError {
 
 extension Array where Element: CustomStringConvertible {
     /// The elements, comma-separated.
-    var listed: String { map(\.description).joined(separator: ", ") }
+    var commaSeparated: String { map(\.description).joined(separator: ", ") }
 }

@@ -6,7 +6,7 @@ import Storage
 struct BatchFile: Sendable {
     /// Far above any batch that is written, so a larger length means corruption.
     static let maxBatchBytes = 64 << 20
-    private static let window = 256 << 10
+    private static let readAheadBytes = 256 << 10
 
     private let file: any File
     let size: Int
@@ -67,7 +67,7 @@ struct BatchFile: Sendable {
     private mutating func fill(_ count: Int) throws(Failure) {
         guard buffer.readableBytes < count else { return }
         let known = buffer.readableBytes
-        let wanted = min(max(count, Self.window), size - position)
+        let wanted = min(max(count, Self.readAheadBytes), size - position)
         var bytes = ByteBufferAllocator().buffer(capacity: wanted)
         bytes.writeBuffer(&buffer)
         do throws(FileError) {

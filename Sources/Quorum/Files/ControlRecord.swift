@@ -81,7 +81,7 @@ enum ControlRecord: Hashable, Sendable {
 
     private static func voters(_ reader: inout KafkaFieldReader) throws(Failure) -> VoterSet? {
         var voters: [Voter] = []
-        // An id, a directory, a count, two versions and two ends of tags.
+        // The minimum size: node id, directory id, endpoint count, two versions and two empty tag buffers.
         for _ in 0..<(try reader.readCount(minSize: 27, limit: maxVoters)) {
             let (id, directory) = (try reader.readInt32(), try reader.readID())
             guard id >= 0, let endpoint = try endpoint(&reader) else { return nil }

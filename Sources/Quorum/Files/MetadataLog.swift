@@ -237,13 +237,13 @@ final class MetadataLog {
     /// Prepares to advance the log start offset; `nil` if it is already at or above `offset`.
     ///
     /// The ticket blocks, so it must be performed on another thread.
-    func prepareStart(at offset: Offset) throws(LogError) -> LogStartTicket? {
-        try log.prepareStart(offset)
+    func prepareLogStartAdvance(at offset: Offset) throws(LogError) -> LogStartTicket? {
+        try log.prepareLogStartAdvance(offset)
     }
 
     /// Applies a performed ticket, unless the log was truncated since; returns the segments to delete.
-    func completeStart(_ ticket: LogStartTicket) -> RetiredSegments? {
-        log.completeStart(ticket)
+    func completeLogStartAdvance(_ ticket: LogStartTicket) -> RetiredSegments? {
+        log.completeLogStartAdvance(ticket)
     }
 
     var startOffset: Offset { log.logStartOffset }

@@ -44,7 +44,9 @@ package struct SnapshotReader: Sendable {
         } catch {
             throw .storage(.io(error))
         }
-        guard let first = try control(), case .snapshotHeader(let timestamp)? = first.first else {
+        guard let first = try nextControlRecords(),
+            case .snapshotHeader(let timestamp)? = first.first
+        else {
             throw corruptionError("it does not begin with a snapshot header")
         }
         lastContainedTimestamp = timestamp
@@ -60,7 +62,7 @@ package struct SnapshotReader: Sendable {
                 }
             }
             if isFinished || records != nil { break }
-            guard let more = try control() else { break }
+            guard let more = try nextControlRecords() else { break }
             rest = more[...]
         }
         if isFinished { try checkEnd() }
@@ -73,7 +75,7 @@ package struct SnapshotReader: Sendable {
                 return record.value.map { Array($0.readableBytesView) } ?? []
             }
             records = nil
-            guard let control = try control() else { continue }
+            guard let control = try nextControlRecords() else { continue }
             guard control == [.snapshotFooter] else {
                 throw corruptionError(
                     "a \(control.first?.typeName ?? "control") record is out of place")
@@ -98,7 +100,7 @@ package struct SnapshotReader: Sendable {
     }
 
     /// Reads the next batch and returns its control records; `nil` for a data batch, which `records` then reads.
-    private mutating func control() throws(QuorumError) -> [ControlRecord]? {
+    private mutating func nextControlRecords() throws(QuorumError) -> [ControlRecord]? {
         guard let (header, bytes) = try nextBatch() else {
             throw corruptionError("it ends at byte \(file.position) without a footer")
         }

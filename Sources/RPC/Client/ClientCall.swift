@@ -48,7 +48,7 @@ final class ClientCall: @unchecked Sendable {
     /// Bytes of the current message whose window was returned before the message was complete.
     private var earlyBytes = 0
     /// Bytes whose window was returned early, and which the reader's next `consume` will count once more.
-    private var credit = 0
+    private var earlyWindowCredit = 0
     /// Whether the call was already resent once after REFUSED_STREAM.
     private var wasRefused = false
 
@@ -120,8 +120,8 @@ final class ClientCall: @unchecked Sendable {
     /// Returns the flow-control window of `count` bytes that the reader has processed.
     func consume(_ count: Int) {
         guard count > 0, let stream else { return }
-        let covered = min(count, credit)
-        credit -= covered
+        let covered = min(count, earlyWindowCredit)
+        earlyWindowCredit -= covered
         stream.consume(count - covered)
     }
 
@@ -258,7 +258,7 @@ extension ClientCall: HTTP2StreamDelegate {
         var rest = bytes
         while let next = try assembler.next(&rest, maxMessageBytes: limit) {
             if earlyBytes > 0 {
-                credit = max(0, credit - MessageFraming.prefixBytes)
+                earlyWindowCredit = max(0, earlyWindowCredit - MessageFraming.prefixBytes)
                 earlyBytes = 0
             } else {
                 stream.consume(MessageFraming.prefixBytes)
@@ -270,7 +270,7 @@ extension ClientCall: HTTP2StreamDelegate {
         guard assembler.announcedBytes > (transport?.limits.streamWindow ?? 0) / 2 else { return }
         let early = assembler.heldBytes - earlyBytes
         stream.consume(early)
-        credit += early
+        earlyWindowCredit += early
         earlyBytes += early
     }
 

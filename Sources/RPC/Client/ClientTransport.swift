@@ -45,7 +45,7 @@ final class ClientTransport: @unchecked Sendable {
     /// Incremented for each part of any response; if it is unchanged since a call was sent, the peer has been silent.
     private(set) var responseCount = 0
     /// The last connection that was retired after a timeout; earlier calls still wait on it.
-    private var suspect: HTTP2Connection?
+    private var suspectConnection: HTTP2Connection?
     /// Whether the peer may be unreachable, which shortens the next connect timeout.
     private var hasLostContact = false
     /// Connections that accept no new calls, and close after their last one.
@@ -53,7 +53,7 @@ final class ClientTransport: @unchecked Sendable {
     /// The last connection's stream limit, assumed for a new one until its SETTINGS arrive.
     private var maxOpenStreams = 100
     private var isStreamWaitCheckScheduled = false
-    /// The interval of the PINGs of `confirmContact`.
+    /// The interval of the liveness PINGs.
     private var pingInterval: Duration?
     private var headers: ClientHeaders
 
@@ -62,7 +62,7 @@ final class ClientTransport: @unchecked Sendable {
     private var awaitsHandshake: Bool { credentials.handshake != nil && proof == nil }
 
     /// The number of calls in flight.
-    private var running = 0
+    private var callsInFlight = 0
     /// Whether the client was deallocated; the connection then closes after the last call.
     private var isAbandoned = false
 
@@ -96,7 +96,7 @@ final class ClientTransport: @unchecked Sendable {
         // The call may have been cancelled on its way to this event loop.
         guard !call.isDone else { return }
         call.attach(to: self)
-        running += 1
+        callsInFlight += 1
         if case .closed = state {
             refuse(call, Failure(status: .cancelled, "the client is closed", isUnprocessed: true))
             return
@@ -132,18 +132,18 @@ final class ClientTransport: @unchecked Sendable {
 
     func done(_ call: ClientCall) {
         deadlines.remove(call)
-        running -= 1
-        if isAbandoned, running == 0 { close() }
+        callsInFlight -= 1
+        if isAbandoned, callsInFlight == 0 { close() }
     }
 
-    func confirmContact(every interval: Duration) {
+    func sendPings(every interval: Duration) {
         guard pingInterval != interval else { return }
         pingInterval = interval
-        for connection in openConnections { connection.confirmContact(every: interval) }
+        for connection in openConnections { connection.sendPings(every: interval) }
     }
 
-    func confirmContact(within interval: Duration) {
-        for connection in openConnections { connection.confirmContact(within: interval) }
+    func pingUnlessSent(within interval: Duration) {
+        for connection in openConnections { connection.pingUnlessSent(within: interval) }
     }
 
     /// The oldest last contact of all open connections, since each may carry calls.
@@ -152,8 +152,8 @@ final class ClientTransport: @unchecked Sendable {
     var silentSince: NIODeadline? { openConnections.compactMap(\.silentSince).min() }
 
     /// The PING round-trip time of the newest connection.
-    var contactDelay: Duration? {
-        if case .connected(let connection) = state { connection.contactDelay } else { nil }
+    var roundTripTime: Duration? {
+        if case .connected(let connection) = state { connection.roundTripTime } else { nil }
     }
 
     private var openConnections: [HTTP2Connection] {
@@ -162,7 +162,7 @@ final class ClientTransport: @unchecked Sendable {
 
     func abandon() {
         isAbandoned = true
-        if running == 0 { close() }
+        if callsInFlight == 0 { close() }
     }
 
     private func open(_ call: ClientCall) -> Bool {
@@ -213,10 +213,10 @@ final class ClientTransport: @unchecked Sendable {
         guard case .connected(let current) = state, current === connection,
             timeout >= Self.minSuspectTimeout,
             // Do not open connection after connection to a peer that is merely slow.
-            suspect == nil
+            suspectConnection == nil
         else { return }
         logger.debug("request timed out; reconnecting", metadata: ["to": "\(address)"])
-        suspect = connection
+        suspectConnection = connection
         hasLostContact = true
         // This also notifies the transport that the connection accepts no new calls.
         connection.shutDownGracefully()
@@ -290,7 +290,7 @@ final class ClientTransport: @unchecked Sendable {
         }
         connection.delegate = self
         state = .connected(connection)
-        if let pingInterval { connection.confirmContact(every: pingInterval) }
+        if let pingInterval { connection.sendPings(every: pingInterval) }
         proof = nil
         if let step = credentials.handshake?() { send(step, on: connection) }
         openWaiting()
@@ -324,7 +324,7 @@ final class ClientTransport: @unchecked Sendable {
     private func backOff() {
         failures += 1
         state = .backingOff(
-            eventLoop.scheduleTask(in: TimeAmount(Self.backoff.pause(after: failures))) {
+            eventLoop.scheduleTask(in: TimeAmount(Self.backoff.delay(after: failures))) {
                 guard case .backingOff = self.state else { return }
                 self.state = .idle
                 self.connectIfNeeded()
@@ -379,7 +379,7 @@ extension ClientTransport {
             })
         call.isHandshake = true
         call.attach(to: self)
-        running += 1
+        callsInFlight += 1
         deadlines.add(call)
         guard !call.open(on: connection, headers.fields(of: call, proof: proof)) else { return }
         call.fail(
@@ -451,8 +451,8 @@ extension ClientTransport: HTTP2ConnectionDelegate {
     func connectionEnded(_ connection: HTTP2Connection, _ end: HTTP2ConnectionEnd) {
         let wasDraining = draining.contains { $0 === connection }
         draining.removeAll { $0 === connection }
-        let wasSuspect = suspect === connection
-        if wasSuspect { suspect = nil }
+        let wasSuspect = suspectConnection === connection
+        if wasSuspect { suspectConnection = nil }
         if case .closed = state { return }
         logger.debug("connection closed", metadata: ["to": "\(address)", "reason": "\(end)"])
         if case .connected(let current) = state, current === connection {

@@ -14,7 +14,7 @@ package final class RPCClient: Sendable {
         case consume(ClientCall, Int)
         case send(ClientCall, [ByteBuffer])
         case resetBackoff
-        case confirmContact(Duration)
+        case sendPings(Duration)
         case abandon
         case close
     }
@@ -141,16 +141,16 @@ package final class RPCClient: Sendable {
     }
 
     /// Sends a PING every `interval` while there is a connection, regardless of other traffic.
-    package func confirmContact(every interval: Duration) {
-        perform(.confirmContact(interval))
+    package func sendPings(every interval: Duration) {
+        perform(.sendPings(interval))
     }
 
     /// Sends a PING if there is a connection, unless one was sent less than `interval` ago.
     ///
     /// On the event loop only.
-    package func confirmContact(within interval: Duration) {
+    package func pingUnlessSent(within interval: Duration) {
         eventLoop.preconditionInEventLoop()
-        transport.confirmContact(within: interval)
+        transport.pingUnlessSent(within: interval)
     }
 
     /// Since when the peer has been silent with a PING outstanding; `nil` if none is outstanding.
@@ -173,9 +173,9 @@ package final class RPCClient: Sendable {
     /// The recent PING round-trip time; `nil` without a connection or an acknowledgement.
     ///
     /// On the event loop only.
-    package var contactDelay: Duration? {
+    package var roundTripTime: Duration? {
         eventLoop.preconditionInEventLoop()
-        return transport.contactDelay
+        return transport.roundTripTime
     }
 
     /// Fails all calls and closes the connection permanently.
@@ -213,7 +213,7 @@ package final class RPCClient: Sendable {
         case .consume(let call, let count): call.consume(count)
         case .send(let call, let buffers): call.send(buffers)
         case .resetBackoff: transport.resetBackoff()
-        case .confirmContact(let interval): transport.confirmContact(every: interval)
+        case .sendPings(let interval): transport.sendPings(every: interval)
         case .abandon: transport.abandon()
         case .close: transport.close()
         }

@@ -30,10 +30,10 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
     /// Received request parts that have yet to be processed.
     private var parts = CircularBuffer<HTTPServerRequestPart>()
     private var exchange: HTTP1Exchange?
-    private(set) var callMark = 0
+    private(set) var callSequence = 0
     private var isAdvancing = false
     /// Whether a read of the channel is deferred.
-    private var isReadHeldBack = false
+    private var isReadDeferred = false
     /// The bytes of the current request that the server has not consumed.
     private var unconsumedBytes = 0
     /// The current read has completed some part of a request.
@@ -82,13 +82,13 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
-        countWaiting(isHeadPartial: !hasReadPart)
+        chargePendingInput(isHeadPartial: !hasReadPart)
         hasReadPart = false
         context.fireChannelReadComplete()
     }
 
     /// Charges the input that does not belong to a call yet (X1).
-    private func countWaiting(isHeadPartial: Bool) {
+    private func chargePendingInput(isHeadPartial: Bool) {
         var bytes = isHeadPartial ? Self.partialHeadBytes : 0
         for part in parts {
             bytes += 128
@@ -102,7 +102,7 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     func read(context: ChannelHandlerContext) {
-        isReadHeldBack = true
+        isReadDeferred = true
         resumeReading()
     }
 
@@ -172,7 +172,7 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
             take(part)
         }
         isAdvancing = false
-        if parts.isEmpty, waitingBytes > 0 { countWaiting(isHeadPartial: false) }
+        if parts.isEmpty, waitingBytes > 0 { chargePendingInput(isHeadPartial: false) }
         // One flush for all responses that were ready.
         context?.flush()
         resumeReading()
@@ -181,8 +181,9 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
     private func take(_ part: HTTPServerRequestPart) {
         switch part {
         case .head(let head):
-            callMark += 1
-            let exchange = HTTP1Exchange(id: Int32(truncatingIfNeeded: callMark), head, on: self)
+            callSequence += 1
+            let exchange = HTTP1Exchange(
+                id: Int32(truncatingIfNeeded: callSequence), head, on: self)
             self.exchange = exchange
             server.begin(on: exchange)
             if !exchange.hasSentHeaders, exchange.headers["expect"]?.lowercased() == "100-continue"
@@ -211,12 +212,12 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
 
     /// Resumes a deferred read, unless input is backed up.
     private func resumeReading() {
-        guard isReadHeldBack else { return }
+        guard isReadDeferred else { return }
         let isWaiting =
             exchange?.isRequestComplete == true || !parts.isEmpty
             || unconsumedBytes > limits.streamWindow
         guard !isWaiting || lifecycle == .closing else { return }
-        isReadHeldBack = false
+        isReadDeferred = false
         context?.read()
     }
 

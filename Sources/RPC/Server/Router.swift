@@ -8,7 +8,7 @@ package struct Router: Sendable {
     private(set) var routes: [String: Route] = [:]
 
     /// A request size limit for methods without records or partition lists, small enough to parse on an event loop.
-    package static let smallRequest = 1 << 20
+    package static let smallRequestBytes = 1 << 20
     /// Enough for a list of all the partitions that one broker can have.
     package static let largeRequestBytes = 16 << 20
 
@@ -95,7 +95,7 @@ package struct Router: Sendable {
         _ path: String,
         _ body: @escaping @Sendable (Request, CallContext) async throws -> Response
     ) {
-        register(path, maxRequestBytes: Self.smallRequest) { call in
+        register(path, maxRequestBytes: Self.smallRequestBytes) { call in
             let bytes = call.request
             do throws(Failure) {
                 try call.encoding.scan(Request.self, in: bytes, cost: call.requestCost)

@@ -46,7 +46,7 @@ extension ServerCall {
             return false
         }
         // The call is waiting for this node, so it is not stalled.
-        held.progress = nil
+        heldMemory.progress = nil
         deferred.body += bytes
         return true
     }
@@ -60,15 +60,15 @@ extension ServerCall {
 
     /// Runs `next`, which may defer the call again, and then delivers what has arrived.
     private func endDeferral(_ next: () -> Void) {
-        guard let held = deferred.take() else { return }
+        guard let previous = deferred.take() else { return }
         connection.deferredCalls -= 1
         if !isClosed { next() }
         if let deferred {
-            (deferred.body, deferred.isComplete) = (held.body, held.isComplete)
+            (deferred.body, deferred.isComplete) = (previous.body, previous.isComplete)
             return
         }
         releaseBody()
-        if !held.body.isEmpty { held.body.withUnsafeBytes { received($0) } }
-        if held.isComplete { receivedEnd() }
+        if !previous.body.isEmpty { previous.body.withUnsafeBytes { received($0) } }
+        if previous.isComplete { receivedEnd() }
     }
 }

@@ -32,14 +32,14 @@ extension ServerCall {
     /// - Returns: `false` if there is no memory, and the request has to be refused with a retriable error.
     package func charge(_ bytes: Int) -> Bool {
         guard !isClosed, connection.memory.charge(bytes, to: pool) else { return false }
-        held.decoded += bytes
+        heldMemory.decoded += bytes
         return true
     }
 
     /// Records that the call waits for disks or replicas, so that its client does not count as stalled.
     package func markAsProduce() {
-        guard !isClosed, !held.isProduce else { return }
-        held.isProduce = true
+        guard !isClosed, !heldMemory.isProduce else { return }
+        heldMemory.isProduce = true
         connection.memory.beginWrite()
     }
 
@@ -47,21 +47,21 @@ extension ServerCall {
         guard stream.retainsCall else { return true }
         let bytes = Self.overheadBytes + stream.headers.listBytes
         guard connection.memory.admit(bytes, to: pool) else { return false }
-        held.headers = bytes
+        heldMemory.headers = bytes
         return true
     }
 
     func releaseHeaders() {
-        connection.memory.release(held.headers, to: pool)
-        held.headers = 0
+        connection.memory.release(heldMemory.headers, to: pool)
+        heldMemory.headers = 0
     }
 
     func admitBody(_ bytes: Int) -> Bool {
         guard connection.memory.admit(bytes, to: pool) else { return false }
-        held.body += bytes
-        if held.progress == nil, held.body > Self.largeBodyBytes, pool == .requests {
-            held.progress = (eventLoop.now, receivedBytes)
-            connection.scheduleBodyCheck()
+        heldMemory.body += bytes
+        if heldMemory.progress == nil, heldMemory.body > Self.largeBodyBytes, pool == .requests {
+            heldMemory.progress = (eventLoop.now, receivedBytes)
+            connection.scheduleLargeBodyCheck()
         }
         return true
     }
@@ -71,11 +71,11 @@ extension ServerCall {
     /// - Parameter isBackpressured: the server withholds flow-control window while earlier writes wait for disks or
     ///   replicas.
     func failIfStalled(isBackpressured: Bool) {
-        guard !isClosed, let progress = held.progress else { return }
+        guard !isClosed, let progress = heldMemory.progress else { return }
         if isBackpressured
-            || receivedBytes - progress.bytes >= held.body / MemoryBudget.minProgressDivisor
+            || receivedBytes - progress.bytes >= heldMemory.body / MemoryBudget.minProgressDivisor
         {
-            held.progress = (eventLoop.now, receivedBytes)
+            heldMemory.progress = (eventLoop.now, receivedBytes)
         } else if eventLoop.now >= progress.time + TimeAmount(MemoryBudget.stallTime),
             connection.memory.isUnderPressure
         {
@@ -85,27 +85,29 @@ extension ServerCall {
     }
 
     func completeBody() {
-        (held.isComplete, held.progress) = (true, nil)
-        connection.adjustCompleteRequestBytes(by: held.body)
+        (heldMemory.isComplete, heldMemory.progress) = (true, nil)
+        connection.adjustCompleteRequestBytes(by: heldMemory.body)
     }
 
     /// Frees the message, and the memory charged for decoding beyond `decoded` bytes.
     func releaseBody(keepingDecoded decoded: Int = .max) {
-        let old = held
+        let old = heldMemory
         request = ByteBuffer()
-        held.progress = nil
-        (held.body, held.decoded, held.isComplete) = (0, min(old.decoded, decoded), false)
-        connection.memory.release(old.body + old.decoded - held.decoded, to: pool)
+        heldMemory.progress = nil
+        (heldMemory.body, heldMemory.decoded, heldMemory.isComplete) = (
+            0, min(old.decoded, decoded), false
+        )
+        connection.memory.release(old.body + old.decoded - heldMemory.decoded, to: pool)
         if old.isComplete { connection.adjustCompleteRequestBytes(by: -old.body) }
     }
 
     /// Frees the request of a closed call, whose stream may stay open for as long as the client does not read.
     func releaseRequest() {
-        if held.progress != nil { connection.memory.recordAbandonedRequest() }
+        if heldMemory.progress != nil { connection.memory.recordAbandonedRequest() }
         assembler = MessageFraming.Assembler()
         discardDeferredBody()
         releaseBody(keepingDecoded: 0)
-        if held.isProduce { connection.memory.endWrite() }
+        if heldMemory.isProduce { connection.memory.endWrite() }
     }
 
     /// Returns a reservation that covers a response message until it is sent.

@@ -134,14 +134,14 @@ extension ServerCall {
             }
         } else if size > limit {
             fail(Failure(.tooLarge(size), maxMessageBytes: limit))
-        } else if size <= held.body
-            || admitBody(max(size, contentLength ?? min(size + size / 4, limit)) - held.body)
+        } else if size <= heldMemory.body
+            || admitBody(max(size, contentLength ?? min(size + size / 4, limit)) - heldMemory.body)
         {
             request.writeBytes(bytes)
         } else {
             fail(.memoryExhausted)
         }
-        if isReceiving, !hasMessage, held.body > 0 {
+        if isReceiving, !hasMessage, heldMemory.body > 0 {
             connection.memory.received(bytes.count, in: pool)
         }
     }
@@ -154,7 +154,7 @@ extension ServerCall {
         while !isClosed,
             let message = try assembler.next(&rest, maxMessageBytes: limit, admit: admitBody)
         {
-            let decoded = held.decoded
+            let decoded = heldMemory.decoded
             if phase == .receiving {
                 phase = .open
                 request = message

@@ -10,13 +10,15 @@ extension ServerCall {
     ) {
         let now = eventLoop.now
         var start = now + TimeAmount(wait)
-        if keepsOrder, let last = connection.lastHeldStart {
+        if keepsOrder, let last = connection.lastThrottledStart {
             start = max(start, last, now) + .nanoseconds(1)
         }
         guard start > now else { return handler(self) }
-        if keepsOrder { connection.lastHeldStart = start }
+        if keepsOrder { connection.lastThrottledStart = start }
         let timer = eventLoop.assumeIsolated().scheduleTask(deadline: start) { [start] in
-            if self.connection.lastHeldStart == start { self.connection.lastHeldStart = nil }
+            if self.connection.lastThrottledStart == start {
+                self.connection.lastThrottledStart = nil
+            }
             guard !self.isClosed, !self.endIfRevoked() else { return }
             self.startTime = start
             self.onCancel = nil
@@ -30,9 +32,9 @@ extension ServerCall {
     /// - Parameter isThrottled: checked every second, since the quota may be raised meanwhile.
     package func pause(for wait: Duration, while isThrottled: @escaping () -> Bool) {
         let step = min(wait, .seconds(1))
-        resumption?.cancel()
-        resumption = eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(step)) {
-            self.resumption = nil
+        resumeTimer?.cancel()
+        resumeTimer = eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(step)) {
+            self.resumeTimer = nil
             if wait > step, !self.isClosed, isThrottled() {
                 self.pause(for: wait - step, while: isThrottled)
             } else if self.isWritable {

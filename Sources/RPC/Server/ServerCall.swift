@@ -66,14 +66,14 @@ package final class ServerCall: @unchecked Sendable {
     var silenceLimit: Duration?
     /// The pool against which the request counts.
     var pool = MemoryPool.requests
-    var held = HeldMemory()
+    var heldMemory = HeldMemory()
     var receivedBytes = 0
     /// The length of the body, if the header fields announce it.
     let contentLength: Int?
     /// `receivedBytes` at the connection's last stall check.
     var bytesAtLastCheck: Int?
     /// Ends a `pause`.
-    var resumption: Scheduled<Void>?
+    var resumeTimer: Scheduled<Void>?
     var startTime: NIODeadline
     /// The time spent in a long poll, such as for new records, which is excluded from the measured latency.
     package var idleTime = Duration.zero
@@ -295,7 +295,7 @@ package final class ServerCall: @unchecked Sendable {
     }
 
     /// Whether the bytes queued and not yet sent are below the limit; `send` works above it too.
-    package var isWritable: Bool { !isClosed && resumption == nil && stream.isWritable }
+    package var isWritable: Bool { !isClosed && resumeTimer == nil && stream.isWritable }
 
     /// Bytes that wait to be sent.
     package var queuedBytes: Int { stream.queuedBytes }
@@ -335,7 +335,7 @@ package final class ServerCall: @unchecked Sendable {
         onSend = nil
         locateLeader = nil
         onOutcome.take()?(nil)
-        resumption?.cancel()
+        resumeTimer?.cancel()
         connection.closed(self)
         releaseRequest()
     }

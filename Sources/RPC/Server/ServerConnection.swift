@@ -30,7 +30,7 @@ final class ServerConnection: @unchecked Sendable {
     /// The number of calls whose authentication is deferred.
     var deferredCalls = 0
     /// The start time of the last throttled call that keeps its order.
-    var lastHeldStart: NIODeadline?
+    var lastThrottledStart: NIODeadline?
     var isRevocationCheckScheduled = false
     private let routes: RouteTable
     private let nodeRoutes: Set<Int>
@@ -39,9 +39,9 @@ final class ServerConnection: @unchecked Sendable {
     let memory: MemoryAccount
     let unsent: UnsentBytesHandler
     private var isAuthenticated = false
-    private var isProtected = false
-    private var arrivalCheck: Scheduled<Void>?
-    private var bodyCheck: Scheduled<Void>?
+    private var isMarkedAsNode = false
+    private var requestStallCheck: Scheduled<Void>?
+    private var largeBodyCheck: Scheduled<Void>?
     private let logger: Logger
     let meter: CallMeter
     let log: CallLog
@@ -130,9 +130,9 @@ final class ServerConnection: @unchecked Sendable {
 
     /// Marks the account as authenticated, or as a node's, once the caller is known.
     private func classify(_ caller: Caller) {
-        if caller.isNode, !isProtected {
-            (isProtected, isAuthenticated) = (true, true)
-            memory.protect()
+        if caller.isNode, !isMarkedAsNode {
+            (isMarkedAsNode, isAuthenticated) = (true, true)
+            memory.exemptFromEviction()
             port?.markAsNode()
         } else if !isAuthenticated, authenticator?.isUnauthenticated(caller) != true {
             isAuthenticated = true
@@ -187,30 +187,31 @@ final class ServerConnection: @unchecked Sendable {
             return eventLoop.execute { port.channel.close(promise: nil) }
         }
         guard call.admitHeaders() else { return stream.refuse(call) }
-        scheduleArrivalCheck()
+        scheduleRequestStallCheck()
     }
 
     /// Checks each large incoming message for a stall by its own progress, which other calls cannot make up for.
-    func scheduleBodyCheck() {
-        guard bodyCheck == nil, !hasEnded else { return }
-        bodyCheck = eventLoop.scheduleTask(in: .seconds(1)) { [self] in
-            bodyCheck = nil
+    func scheduleLargeBodyCheck() {
+        guard largeBodyCheck == nil, !hasEnded else { return }
+        largeBodyCheck = eventLoop.scheduleTask(in: .seconds(1)) { [self] in
+            largeBodyCheck = nil
             let calls = transport?.calls ?? []
             // Long polls are no excuse: a client could use them to have its own window withheld.
             let isBackpressured =
-                withheldBytes > 0 && calls.contains { $0.held.isProduce && !$0.isClosed }
-            for call in calls where call.held.progress != nil {
+                withheldBytes > 0 && calls.contains { $0.heldMemory.isProduce && !$0.isClosed }
+            for call in calls where call.heldMemory.progress != nil {
                 call.failIfStalled(isBackpressured: isBackpressured)
-                scheduleBodyCheck()
+                scheduleLargeBodyCheck()
             }
         }
     }
 
     /// Fails requests that have stopped arriving, which would otherwise hold their memory and connection forever.
-    private func scheduleArrivalCheck() {
-        guard arrivalCheck == nil, !hasEnded else { return }
-        arrivalCheck = eventLoop.scheduleTask(in: TimeAmount(limits.maxRequestPause)) { [self] in
-            arrivalCheck = nil
+    private func scheduleRequestStallCheck() {
+        guard requestStallCheck == nil, !hasEnded else { return }
+        requestStallCheck = eventLoop.scheduleTask(in: TimeAmount(limits.requestStallTimeout)) {
+            [self] in
+            requestStallCheck = nil
             for call in transport?.calls ?? [] where call.phase == .receiving {
                 // A client whose window is withheld is not stalled.
                 if let before = call.bytesAtLastCheck, call.receivedBytes < before + 1024,
@@ -222,7 +223,7 @@ final class ServerConnection: @unchecked Sendable {
                     call.stream.reset(.cancel)
                 } else {
                     call.bytesAtLastCheck = withheldBytes == 0 ? call.receivedBytes : nil
-                    scheduleArrivalCheck()
+                    scheduleRequestStallCheck()
                 }
             }
         }
@@ -232,8 +233,8 @@ final class ServerConnection: @unchecked Sendable {
     func ended(_ reason: String?) {
         lifecycle = .ended
         deadlines.cancelAll()
-        arrivalCheck?.cancel()
-        bodyCheck?.cancel()
+        requestStallCheck?.cancel()
+        largeBodyCheck?.cancel()
         port = nil
         let handlers = endHandlers
         endHandlers = []
@@ -247,7 +248,7 @@ final class ServerConnection: @unchecked Sendable {
 extension ServerConnection: ServedConnection {
     var isBusy: Bool { transport?.isBusy ?? false }
 
-    var requestMark: Int { transport?.callMark ?? 0 }
+    var requestSequence: Int { transport?.callSequence ?? 0 }
 
     func shutDownGracefully() { transport?.shutDownGracefully() }
 

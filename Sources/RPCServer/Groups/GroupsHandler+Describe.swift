@@ -51,7 +51,7 @@ extension GroupsHandler {
                 }
             })
         for (index, broker) in brokers.enumerated() {
-            let part = part(of: call) { collector.record($0, at: index) }
+            let part = childCall(of: call) { collector.record($0, at: index) }
             if broker == groups.local {
                 listLocal(call, part)
             } else if let registration = groups.metadata.current.brokers[broker] {
@@ -71,7 +71,7 @@ extension GroupsHandler {
     private func listLocal(_ call: ServerCall, _ whole: ServiceCall<WireListGroupsResponse>) {
         let local = groups.local
         groups.listLocal(
-            part(of: call) { (result: Result<[GroupService.LocalGroups], Failure>) in
+            childCall(of: call) { (result: Result<[GroupService.LocalGroups], Failure>) in
                 whole.complete(
                     result.map { partitions in
                         var response = WireListGroupsResponse()
@@ -90,7 +90,7 @@ extension GroupsHandler {
     /// Returns a subrequest of `call`, which may be forwarded even if `call` itself was.
     ///
     /// It runs as this node, because `call` is already authorized.
-    func part<Output>(
+    func childCall<Output>(
         of call: ServerCall, completion: @escaping (Result<Output, Failure>) -> Void
     ) -> ServiceCall<Output> {
         ServiceCall(
@@ -107,7 +107,8 @@ extension GroupsHandler {
     ) {
         let group = request.group
         partition.read(
-            call.step { (found: (description: GroupDescription, committed: [CommittedOffset])) in
+            call.chainedCall {
+                (found: (description: GroupDescription, committed: [CommittedOffset])) in
                 let image = groups.metadata.current
                 let positions = GroupPosition.all(
                     of: found.description, committed: found.committed, in: image)
@@ -135,7 +136,9 @@ extension GroupsHandler {
         guard !some.isEmpty else { return call.succeed(response) }
         partitions.performAll(
             GroupPosition.requests(for: some),
-            call.part(as: call.caller.authenticated(as: .node, by: .node), mayBeForwarded: true) {
+            call.childCall(
+                as: call.caller.authenticated(as: .node, by: .node), mayBeForwarded: true
+            ) {
                 result in
                 switch result {
                 case .failure(let error): call.fail(error)

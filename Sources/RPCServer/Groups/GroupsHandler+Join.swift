@@ -27,7 +27,7 @@ extension GroupsHandler {
             case .local(let partition):
                 member.join(
                     MemberHeartbeat(request, call, TopicNames(groups.metadata.current)),
-                    releasesAtOnce: request.revokeImmediately, at: partition)
+                    revokesImmediately: request.revokeImmediately, at: partition)
             case .remote(let broker):
                 var request = request
                 // This broker reads the member's records itself, so the coordinator is not asked for them.
@@ -42,7 +42,7 @@ extension GroupsHandler {
         let call = ServiceCall<GroupResponse>(node: groups, on: eventLoop) { _ in }
         groups.coordinators.serve(group, call) { state throws(Failure) in
             try state.perform(call) { .leave(group: group, member: member, instance: nil, $0) }
-        } elsewhere: { broker, call in
+        } ifRemote: { broker, call in
             var request = WireLeaveGroupRequest()
             (request.group, request.memberID) = (group, member)
             peers.send(

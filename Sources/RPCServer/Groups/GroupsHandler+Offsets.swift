@@ -48,10 +48,10 @@ extension GroupsHandler {
         }
         partitions.performAll(
             latest,
-            part(of: call) { result in
+            childCall(of: call) { result in
                 call.end(with: result) { ends in
                     for (index, end) in ends.enumerated() where failures[index] == nil {
-                        failures[index] = beyondEnd(request.offsets[index], end)
+                        failures[index] = errorIfBeyondEnd(request.offsets[index], end)
                     }
                     commit(request, known, failures, partition, call)
                 }
@@ -59,7 +59,7 @@ extension GroupsHandler {
     }
 
     /// - Parameter end: the leader's latest offset; the check is skipped if it is unavailable.
-    private func beyondEnd(
+    private func errorIfBeyondEnd(
         _ commit: WireOffsetCommit, _ end: Result<OffsetOutcome, Failure>
     ) -> Failure? {
         guard case .success(let outcome) = end, let end = outcome.offset,
@@ -110,13 +110,13 @@ extension GroupsHandler {
                 response.offsets =
                     request.partitions.isEmpty
                     ? committed.map { WireCommittedOffset($0) }
-                    : choose(request.partitions, from: committed)
+                    : selectOffsets(request.partitions, from: committed)
                 return response
             }
         ) { $0.offsets(of: request.group) }
     }
 
-    private func choose(
+    private func selectOffsets(
         _ topics: [WireTopicPartitions], from committed: [CommittedOffset]
     ) -> [WireCommittedOffset] {
         let names = TopicNames(groups.metadata.current)

@@ -59,7 +59,7 @@ struct GroupsHandler: Sendable {
 
     /// Registers a method that `here` handles on the group's coordinator.
     private func serve<Request: Message & Sendable>(
-        _ method: String, in router: inout Router, maxRequestBytes: Int = Router.smallRequest,
+        _ method: String, in router: inout Router, maxRequestBytes: Int = Router.smallRequestBytes,
         access: @escaping @Sendable (Request) -> GroupAccess,
         here: @escaping @Sendable (Request, GroupPartition, ServerCall) throws(Failure) -> Void
     ) {
@@ -83,13 +83,13 @@ struct GroupsHandler: Sendable {
     ) {
         CoordinatorMethod<CoordinatedGroups, Request, Response>(
             path: MethodPath.groups + method, coordinators: groups.coordinators, peers: peers,
-            admit: { request, caller throws(Failure) in
+            authorize: { request, caller throws(Failure) in
                 let access = access(request)
                 try groups.authorize(access, of: caller)
                 return access.group
-            }, here: here,
+            }, ifLocal: here,
             filter: { response, caller in filter(&response, groups.visibility(for: caller)) },
-            maxRequestBytes: Router.smallRequest
+            maxRequestBytes: Router.smallRequestBytes
         ).register(in: &router)
     }
 
@@ -132,7 +132,7 @@ struct GroupsHandler: Sendable {
             group,
             call.responding { broker in
                 WireFindCoordinatorResponse.with {
-                    $0.broker = WireBrokerNode(broker.seen(by: call.caller))
+                    $0.broker = WireBrokerNode(broker.advertised(to: call.caller))
                 }
             })
     }

@@ -32,7 +32,7 @@ final class MemberConnection: @unchecked Sendable {
     /// Larger than the record read-ahead plus any assignment.
     private static let maxUnreadBytes = 32 << 20
     /// How long a member whose token has expired keeps its partitions, so that it can return with a new one.
-    private static let tokenGrace = TimeAmount.seconds(1)
+    private static let tokenExpiryGracePeriod = TimeAmount.seconds(1)
 
     /// - Parameters:
     ///   - records: reads records for the client, if it has requested them.
@@ -51,12 +51,12 @@ final class MemberConnection: @unchecked Sendable {
 
     // MARK: The coordinator
 
-    func join(_ request: MemberHeartbeat, releasesAtOnce: Bool, at partition: GroupPartition) {
+    func join(_ request: MemberHeartbeat, revokesImmediately: Bool, at partition: GroupPartition) {
         begin()
         let stream = partition.join(
-            request, of: call.origin.principal, revokesImmediately: releasesAtOnce
+            request, of: call.origin.principal, revokesImmediately: revokesImmediately
         ) { event in
-            self.eventLoop.runNow {
+            self.eventLoop.executeInlineOrEnqueue {
                 if case .ended(let reason) = event { return self.fail(reason) }
                 guard let event = WireGroupEvent(event, TopicNames(self.groups.metadata.current))
                 else {
@@ -72,23 +72,23 @@ final class MemberConnection: @unchecked Sendable {
         _ request: WireJoinGroupRequest, at broker: BrokerRegistration, by peers: BrokerPeers
     ) throws(Failure) {
         let stream = try peers.join(request, at: broker, for: call) { event, size in
-            self.eventLoop.runNow {
+            self.eventLoop.executeInlineOrEnqueue {
                 if case .remote(let stream) = self.coordinator { stream.consume(size) }
                 self.handle(event)
             }
         } onEnd: { reason in
-            self.eventLoop.runNow { self.fail(reason) }
+            self.eventLoop.executeInlineOrEnqueue { self.fail(reason) }
         }
         begin()
         attach(.remote(stream))
     }
 
     private func begin() {
-        call.onCancel = { self.clientLeft() }
+        call.onCancel = { self.handleClientDisconnect() }
         call.onWritable = { self.records?.send() }
         records?.onFailure = { self.fail($0) }
         groups.memberStreams.add(self) { reason in
-            self.eventLoop.runNow { self.brokerWillStop(reason) }
+            self.eventLoop.executeInlineOrEnqueue { self.brokerWillStop(reason) }
         }
     }
 
@@ -153,7 +153,7 @@ final class MemberConnection: @unchecked Sendable {
         detach(isGone: records != nil)
     }
 
-    private func clientLeft() {
+    private func handleClientDisconnect() {
         close()
         if call.wasRevoked { return evict() }
         let isGone = call.wasClosedByPeer
@@ -171,7 +171,8 @@ final class MemberConnection: @unchecked Sendable {
         if case .token(let end) = call.caller.authentication {
             isExpired = end <= SystemClock.unixMilliseconds
         }
-        eventLoop.assumeIsolated().scheduleTask(in: isExpired ? Self.tokenGrace : .zero) {
+        eventLoop.assumeIsolated().scheduleTask(in: isExpired ? Self.tokenExpiryGracePeriod : .zero)
+        {
             [isExpired] in
             // The coordinator ends this stream when the member rejoins on another one.
             if isExpired, case .none = self.coordinator { return }

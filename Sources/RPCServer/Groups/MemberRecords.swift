@@ -24,20 +24,20 @@ final class MemberRecords: @unchecked Sendable {
         var lastEpoch: LeaderEpoch?
         /// The member's epoch, which is in the message.
         var epoch: Int32
-        var share: MemoryBudget.Reservation?
+        var reservation: MemoryBudget.Reservation?
     }
 
     private final class PartitionReader {
         enum Phase {
-            /// Nothing is in flight; the partition may be in `paused`.
+            /// Nothing is in flight; the partition may be in `pausedReaders`.
             case idle
             /// The start offset is being looked up.
-            case locating(ServiceCall<OffsetOutcome>)
+            case lookingUpStartOffset(ServiceCall<OffsetOutcome>)
             case fetching(ServiceCall<FetchOutcome>)
             case converting(RecordWorkers.Ticket, bytes: Int)
             /// Queued in `ready` until the stream is writable.
             case ready(Chunk)
-            case pausing(Scheduled<Void>)
+            case backingOff(Scheduled<Void>)
             case ended
 
             /// The bytes that were read but not sent.
@@ -45,7 +45,7 @@ final class MemberRecords: @unchecked Sendable {
                 switch self {
                 case .converting(_, let bytes): bytes
                 case .ready(let chunk): chunk.message.readableBytes
-                case .idle, .locating, .fetching, .pausing, .ended: 0
+                case .idle, .lookingUpStartOffset, .fetching, .backingOff, .ended: 0
                 }
             }
         }
@@ -76,15 +76,15 @@ final class MemberRecords: @unchecked Sendable {
     private let call: ServerCall
     private let eventLoop: any EventLoop
     private let partitions: PartitionService
-    private let reset: WireOffsetReset
+    private let offsetReset: WireOffsetReset
     private let prefersNearbyReplicas: Bool
     private let maxBytes: Int
     private var readers: [PartitionName: PartitionReader] = [:]
     private var ready = Deque<PartitionReader>()
     /// The partitions that resume once the client has read more.
-    private var paused: [PartitionName: PartitionReader] = [:]
+    private var pausedReaders: [PartitionName: PartitionReader] = [:]
     /// The bytes of all partitions that were read but not sent.
-    private var bytesAhead = 0
+    private var readAheadBytes = 0
     private var memberID = ""
     private var epoch: Int32 = 0
 
@@ -100,16 +100,16 @@ final class MemberRecords: @unchecked Sendable {
 
     /// - Parameter prefersNearby: whether to read from nearby replicas, not only from leaders.
     init(
-        _ wanted: WireRecordDelivery, prefersNearby: Bool, for call: ServerCall,
+        _ delivery: WireRecordDelivery, prefersNearby: Bool, for call: ServerCall,
         partitions: PartitionService
     ) {
         prefersNearbyReplicas = prefersNearby
         self.call = call
         eventLoop = call.eventLoop
         self.partitions = partitions
-        reset = wanted.reset
+        offsetReset = delivery.reset
         maxBytes = min(
-            wanted.maxBytes > 0 ? Int(wanted.maxBytes) : 1 << 20, ReadableRecords.maxBytes)
+            delivery.maxBytes > 0 ? Int(delivery.maxBytes) : 1 << 20, ReadableRecords.maxBytes)
     }
 
     // MARK: Assignment
@@ -131,60 +131,60 @@ final class MemberRecords: @unchecked Sendable {
             }
         }
         for reader in others.values { end(reader) }
-        for reader in readers.values { proceed(reader) }
+        for reader in readers.values { fetchNext(reader) }
     }
 
     func stop() {
         let last = readers.values
         readers = [:]
         ready = []
-        paused = [:]
+        pausedReaders = [:]
         onFailure = nil
         for reader in last { end(reader) }
     }
 
     private func end(_ reader: PartitionReader) {
         let phase = reader.phase
-        enter(.ended, reader)
+        setPhase(.ended, reader)
         switch phase {
         case .idle, .ready, .ended: break
-        case .locating(let call): call.cancel()
+        case .lookingUpStartOffset(let call): call.cancel()
         case .fetching(let call): call.cancel()
         case .converting(let ticket, _): ticket.cancel()
-        case .pausing(let timer): timer.cancel()
+        case .backingOff(let timer): timer.cancel()
         }
     }
 
     // MARK: Reading
 
-    private var hasCapacity: Bool { call.isWritable && bytesAhead < Self.maxReadAheadBytes }
+    private var hasCapacity: Bool { call.isWritable && readAheadBytes < Self.maxReadAheadBytes }
 
     private func resumePaused() {
         guard hasCapacity else { return }
-        let paused = paused.values
-        self.paused = [:]
-        for reader in paused { proceed(reader) }
+        let pausedReaders = pausedReaders.values
+        self.pausedReaders = [:]
+        for reader in pausedReaders { fetchNext(reader) }
     }
 
-    private func enter(_ phase: PartitionReader.Phase, _ reader: PartitionReader) {
-        bytesAhead += phase.bytes - reader.phase.bytes
+    private func setPhase(_ phase: PartitionReader.Phase, _ reader: PartitionReader) {
+        readAheadBytes += phase.bytes - reader.phase.bytes
         reader.phase = phase
     }
 
-    private func proceed(_ reader: PartitionReader) {
+    private func fetchNext(_ reader: PartitionReader) {
         guard case .idle = reader.phase else { return }
-        guard hasCapacity else { return paused[reader.partition] = reader }
-        guard let position = reader.position else { return locate(reader, after: nil) }
+        guard hasCapacity else { return pausedReaders[reader.partition] = reader }
+        guard let position = reader.position else { return lookUpStartOffset(reader, after: nil) }
         var request = FetchRecordsRequest(partition: reader.partition, offset: position)
         request.lastFetchedEpoch = reader.lastEpoch
         request.maxWait = Self.maxWait
         request.maxBytes = min(
             maxBytes, max(Self.minBytes, Self.maxReadAheadBytes / max(1, readers.count)))
         let step = reader.route.next(now: eventLoop.now)
-        let fetch = part { (result: Result<FetchOutcome, Failure>) in
+        let fetch = childCall { (result: Result<FetchOutcome, Failure>) in
             guard case .fetching = reader.phase else { return }
             reader.phase = .idle
-            self.fetched(result, of: reader, from: position, routeStep: step)
+            self.handleFetchResult(result, of: reader, from: position, routeStep: step)
         }
         reader.phase = .fetching(fetch)
         switch step {
@@ -196,48 +196,48 @@ final class MemberRecords: @unchecked Sendable {
         }
     }
 
-    private func fetched(
+    private func handleFetchResult(
         _ result: Result<FetchOutcome, Failure>, of reader: PartitionReader, from position: Offset,
         routeStep step: RelayedRoute.Step
     ) {
         switch (result, step) {
         case (.success(let outcome), .leader(selectsReplica: true)):
             let replica = outcome.preferredReplica.map {
-                partitions.nearest(of: reader.partition, named: $0)
+                partitions.readReplica(of: reader.partition, preferred: $0)
             }
-            reader.route.suggested(replica, now: eventLoop.now)
-            if replica != nil { return proceed(reader) }
+            reader.route.recordPreferredReplica(replica, now: eventLoop.now)
+            if replica != nil { return fetchNext(reader) }
         case (.failure, .replica):
             // Fall back to the leader, whose response is authoritative.
             reader.route.replicaFailed(now: eventLoop.now)
-            return proceed(reader)
+            return fetchNext(reader)
         default: break
         }
         switch result {
         // Many fetches may complete at once; results over the read-ahead limit are dropped and refetched.
-        case .success where !hasCapacity: paused[reader.partition] = reader
+        case .success where !hasCapacity: pausedReaders[reader.partition] = reader
         case .success(let outcome):
             reader.outOfRangeErrors = 0
             convert(outcome, of: reader, from: position)
-        case .failure(let error): failed(reader, error)
+        case .failure(let error): handleFetchError(reader, error)
         }
     }
 
-    private func part<Response>(
+    private func childCall<Response>(
         _ completion: @escaping (Result<Response, Failure>) -> Void
     ) -> ServiceCall<Response> {
         ServiceCall(
             from: call.caller, on: eventLoop, mayBeForwarded: true, completion: completion)
     }
 
-    private func failed(_ reader: PartitionReader, _ error: Failure) {
+    private func handleFetchError(_ reader: PartitionReader, _ error: Failure) {
         if error.code == .offsetOutOfRange {
             // Retry first: a deposed leader with stale metadata may lack the newest records.
             reader.outOfRangeErrors += 1
             guard reader.outOfRangeErrors > 2 else { return scheduleRetry(reader) }
             reader.outOfRangeErrors = 0
-            if reset == .fail { return fail(reader, error) }
-            locate(reader, after: reader.position)
+            if offsetReset == .fail { return fail(reader, error) }
+            lookUpStartOffset(reader, after: reader.position)
         } else if error.isRetriable || error.code == nil {
             scheduleRetry(reader)
         } else {
@@ -246,11 +246,11 @@ final class MemberRecords: @unchecked Sendable {
     }
 
     private func scheduleRetry(_ reader: PartitionReader) {
-        reader.phase = .pausing(
+        reader.phase = .backingOff(
             eventLoop.assumeIsolated().scheduleTask(in: Self.retryBackoff) {
-                guard case .pausing = reader.phase else { return }
+                guard case .backingOff = reader.phase else { return }
                 reader.phase = .idle
-                self.proceed(reader)
+                self.fetchNext(reader)
             })
     }
 
@@ -263,8 +263,8 @@ final class MemberRecords: @unchecked Sendable {
     // MARK: Offset reset
 
     /// - Parameter gap: the out-of-range position; `nil` if no offset was committed.
-    private func locate(_ reader: PartitionReader, after gap: Offset?) {
-        guard reset != .fail else {
+    private func lookUpStartOffset(_ reader: PartitionReader, after gap: Offset?) {
+        guard offsetReset != .fail else {
             return fail(
                 reader,
                 Failure(
@@ -273,9 +273,9 @@ final class MemberRecords: @unchecked Sendable {
                 ))
         }
         let request = OffsetRequest(
-            partition: reader.partition, query: reset == .latest ? .latest : .earliest)
-        let lookup = part { (result: Result<OffsetOutcome, Failure>) in
-            guard case .locating = reader.phase else { return }
+            partition: reader.partition, query: offsetReset == .latest ? .latest : .earliest)
+        let lookup = childCall { (result: Result<OffsetOutcome, Failure>) in
+            guard case .lookingUpStartOffset = reader.phase else { return }
             reader.phase = .idle
             guard case .success(let outcome) = result, let start = outcome.offset else {
                 return self.scheduleRetry(reader)
@@ -284,12 +284,12 @@ final class MemberRecords: @unchecked Sendable {
             reader.lastEpoch = nil
             // G9: no record is skipped. A member that starts at the end learns the offset and commits it, or its
             // successor would skip the records that arrive meanwhile.
-            if gap != nil || self.reset == .latest {
+            if gap != nil || self.offsetReset == .latest {
                 self.sendStartOffset(start, after: gap, reader.partition)
             }
-            self.proceed(reader)
+            self.fetchNext(reader)
         }
-        reader.phase = .locating(lookup)
+        reader.phase = .lookingUpStartOffset(lookup)
         partitions.perform(request, lookup)
     }
 
@@ -308,7 +308,7 @@ final class MemberRecords: @unchecked Sendable {
 
     private func convert(_ outcome: FetchOutcome, of reader: PartitionReader, from position: Offset)
     {
-        guard outcome.batches.readableBytes > 0 else { return proceed(reader) }
+        guard outcome.batches.readableBytes > 0 else { return fetchNext(reader) }
         let workers = partitions.replicas.environment.workers
         let bound = NIOLoopBound(reader, eventLoop: eventLoop)
         let (partition, encoding) = (reader.partition, call.encoding)
@@ -324,7 +324,7 @@ final class MemberRecords: @unchecked Sendable {
                 var chunk = Chunk(
                     message: ByteBuffer(), next: next,
                     lastEpoch: next.flatMap { outcome.leaderEpoch(before: $0) }, epoch: epoch,
-                    share: outcome.reservation)
+                    reservation: outcome.reservation)
                 guard !page.isEmpty else { return chunk }
                 var records = WirePartitionRecords(partition)
                 records.records = page
@@ -335,21 +335,21 @@ final class MemberRecords: @unchecked Sendable {
         } then: { result in
             let reader = bound.value
             guard case .converting = reader.phase else { return }
-            self.enter(.idle, reader)
+            self.setPhase(.idle, reader)
             switch result {
             case .success(let chunk)?:
-                self.enter(.ready(chunk), reader)
+                self.setPhase(.ready(chunk), reader)
                 self.ready.append(reader)
                 self.send()
             case .failure(let error)?:
-                self.failed(reader, error)
+                self.handleFetchError(reader, error)
                 // Other partitions may be waiting for the read-ahead capacity that this one held.
                 self.resumePaused()
             // The broker is shutting down.
             case nil: break
             }
         }
-        enter(.converting(ticket, bytes: size), reader)
+        setPhase(.converting(ticket, bytes: size), reader)
     }
 
     /// Sends the ready records while the stream is writable.
@@ -357,18 +357,18 @@ final class MemberRecords: @unchecked Sendable {
         while call.isWritable, let reader = ready.popFirst() {
             // The partition may have gone to another member meanwhile.
             guard case .ready(let chunk) = reader.phase else { continue }
-            enter(.idle, reader)
+            setPhase(.idle, reader)
             // The client could not commit records of an older member epoch, so they are read again.
             if chunk.message.readableBytes == 0 || chunk.epoch == epoch {
                 if chunk.message.readableBytes > 0 {
-                    call.send([chunk.message], holding: chunk.share)
+                    call.send([chunk.message], holding: chunk.reservation)
                 }
                 reader.position = max(reader.position ?? 0, chunk.next ?? 0)
                 reader.lastEpoch = chunk.lastEpoch ?? reader.lastEpoch
             }
             // S17: yield before the next read, so that one long log does not starve the event loop.
             let bound = NIOLoopBound(reader, eventLoop: eventLoop)
-            eventLoop.executeYielding { self.proceed(bound.value) }
+            eventLoop.executeYielding { self.fetchNext(bound.value) }
         }
         resumePaused()
     }

@@ -136,7 +136,7 @@ package final class LogCleaner: @unchecked Sendable {
         EventLoopFuture.whenAllSucceed(found, on: controlLoop).whenComplete { [self] result in
             let candidates = (try? result.get())?.flatMap { $0 } ?? []
             pool.run { [self] in
-                let due = due(candidates, wallClock: wallClock)
+                let due = dueCandidates(candidates, wallClock: wallClock)
                 let queue = CleanerQueue(due, workers: min(due.count, options.threads))
                 guard !due.isEmpty else { return endRound() }
                 for _ in 0..<queue.workers {
@@ -156,13 +156,13 @@ package final class LogCleaner: @unchecked Sendable {
     }
 
     /// Returns the candidates that are due for compaction, most urgent first.
-    private func due(
+    private func dueCandidates(
         _ candidates: [CompactionCandidate], wallClock: Int64
     ) -> [CompactionCandidate] {
         let now = SystemClock.now
         let waiting = state.withLock { $0.failures.filter { $0.value.retryAt > now } }
         let present = Set(candidates.map(\.replica.id))
-        var due: [(candidate: CompactionCandidate, need: CompactionBacklog)] = []
+        var due: [(candidate: CompactionCandidate, backlog: CompactionBacklog)] = []
         var backlogs: [TopicPartition: CompactionBacklog] = [:]
         for var candidate in candidates {
             let id = candidate.replica.id
@@ -173,7 +173,7 @@ package final class LogCleaner: @unchecked Sendable {
                 guard backlog.isDue(by: candidate.policy), waiting[id] == nil else { continue }
                 due.append((candidate, backlog))
             } catch {
-                failed(candidate, error)
+                compactionFailed(candidate, error)
             }
         }
         state.withLock { state in
@@ -181,8 +181,8 @@ package final class LogCleaner: @unchecked Sendable {
             state.failures = state.failures.filter { present.contains($0.key) }
         }
         due.sort { left, right in
-            if left.need.isOverdue != right.need.isOverdue { return left.need.isOverdue }
-            return left.need.dirtyRatio > right.need.dirtyRatio
+            if left.backlog.isOverdue != right.backlog.isOverdue { return left.backlog.isOverdue }
+            return left.backlog.dirtyRatio > right.backlog.dirtyRatio
         }
         return due.map(\.candidate)
     }
@@ -202,7 +202,7 @@ package final class LogCleaner: @unchecked Sendable {
             state.withLock { $0.status.ended(id, summary, duration: duration) }
             log(summary, of: candidate.replica, duration: duration)
         } catch {
-            failed(candidate, error)
+            compactionFailed(candidate, error)
         }
     }
 
@@ -212,7 +212,7 @@ package final class LogCleaner: @unchecked Sendable {
     ) throws(LogError) -> CompactionSummary? {
         let replica = candidate.replica
         var options = CompactionOptions(now: wallClock())
-        options.memory = self.options.dedupeBufferBytes / max(1, self.options.threads)
+        options.offsetMapBytes = self.options.dedupeBufferBytes / max(1, self.options.threads)
         options.producerRetention = self.options.producerRetention
         options.purgeLimit = candidate.purgeLimit
         options.throttle = { [self, id = replica.id] bytes, fraction throws(LogError) in
@@ -247,7 +247,7 @@ package final class LogCleaner: @unchecked Sendable {
         try? replica.eventLoop.submit(body).wait()
     }
 
-    private func failed(_ candidate: CompactionCandidate, _ error: LogError) {
+    private func compactionFailed(_ candidate: CompactionCandidate, _ error: LogError) {
         guard !throttle.isStopping else { return }
         let replica = candidate.replica
         let snapshot = candidate.snapshot
@@ -261,7 +261,7 @@ package final class LogCleaner: @unchecked Sendable {
                 "\(replica.name) cannot be compacted and keeps growing: \(error); compaction is retried at least every "
                 + "five minutes, and `millrace log verify` checks the files of a stopped broker"
             state.failures[replica.id] = (
-                finding, SystemClock.now + Self.retryBackoff.pause(after: count), count
+                finding, SystemClock.now + Self.retryBackoff.delay(after: count), count
             )
         }
         logger.error(

@@ -124,7 +124,7 @@ final class LogScrubber: Sendable {
 extension Replica {
     /// Handles an error that the scrubber found, unless the segment has been removed meanwhile.
     fileprivate func scrubFailed(_ error: LogError, at offset: Offset, in segment: SealedSegment) {
-        guard let log, log.has(segment) else { return }
+        guard let log, log.contains(segment) else { return }
         storageFailed(error, readingAt: offset)
     }
 }

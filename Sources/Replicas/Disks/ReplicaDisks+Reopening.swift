@@ -60,7 +60,7 @@ extension ReplicaDisks {
             // Atomic under the lock, because `deferRemoval` may add logs until the disk is in service.
             let unused = placement.withLock { placement -> [PartitionFolder] in
                 let unused = folders.filter {
-                    placement.disk[$0] != index && !placement.undecided.contains($0)
+                    placement.disk[$0] != index && !placement.unresolvedDuplicates.contains($0)
                 }
                 guard unused.isEmpty else { return unused }
                 placement.deferredRemovals = placement.deferredRemovals.filter { $0.value != index }
@@ -85,7 +85,7 @@ extension ReplicaDisks {
         if try decision(on: folder.name, partition: folder.partition, in: directory) == .delete {
             return true
         }
-        guard let used = existing(folder)?.directory else { return false }
+        guard let used = diskHolding(folder)?.directory else { return false }
         let copies = [used, directory].compactMap { inspect(at: folder, in: $0) { _ in false } }
         return LogCopyDecision.decisions(for: copies) == [.use, .delete]
     }

@@ -111,7 +111,7 @@ extension ReplicaDisks {
 
     /// Removes a log that is not open, unless it may be another topic's.
     func removeUnopened(_ folder: PartitionFolder, topicID: TopicID) throws(LogError) {
-        guard let disk = existing(folder) else { return }
+        guard let disk = diskHolding(folder) else { return }
         defer { if disk.hasFailed { deferRemoval(folder, topicID: topicID, on: disk) } }
         guard !disk.hasFailed else { return }
         let identity = try disk.directory.identity(of: folder.name)
@@ -151,8 +151,8 @@ extension ReplicaDisks {
     /// - Parameter isLedElsewhere: whether the partition's records can be fetched from another broker.
     func removeUnassigned(isLedElsewhere: (TopicPartition) -> Bool = { _ in true }) {
         let copies = placement.withLock { placement in
-            defer { placement.copies = [:] }
-            return placement.copies
+            defer { placement.duplicates = [:] }
+            return placement.duplicates
         }
         for (folder, indices) in copies { resolveDuplicates(of: indices, folder, isLedElsewhere) }
         let dispositions = dispositions.withLock { $0 }
@@ -163,8 +163,10 @@ extension ReplicaDisks {
                 strays.withLock { $0[index] = found }
             }
             let folders = placement.withLock { placement in
-                placement.disk.filter { $0.value == index && !placement.undecided.contains($0.key) }
-                    .keys.sorted()
+                placement.disk.filter {
+                    $0.value == index && !placement.unresolvedDuplicates.contains($0.key)
+                }
+                .keys.sorted()
             }
             var unknown: [PartitionFolder] = []
             for folder in folders {
@@ -224,10 +226,10 @@ extension ReplicaDisks {
             logger.error(
                 "a log exists in several directories, and the current copy cannot be determined; none is used",
                 metadata: ["folder": "\(folder)"])
-            return placement.withLock { _ = $0.undecided.insert(folder) }
+            return placement.withLock { _ = $0.unresolvedDuplicates.insert(folder) }
         }
         for (copy, decision) in zip(found, decisions) where decision == .use {
-            moved(folder, to: copy.disk)
+            recordPlacement(folder, to: copy.disk)
         }
         for (copy, decision) in zip(found, decisions) where decision != .use {
             remove(folder, on: copy.disk, isDeleted: decision == .delete)
@@ -249,7 +251,7 @@ extension ReplicaDisks {
             }
             return .log(
                 LogCopyDecision.Copy(
-                    identity: identity, isWanted: disposition == .assigned,
+                    identity: identity, isAssigned: disposition == .assigned,
                     isTopicDeleted: disposition == .deleted, isLedElsewhere: isLedElsewhere(id),
                     hasRecords: directory.hasRecords(folder.name),
                     hadRecords: directory.checkpoint(of: folder.name).highWatermark > 0))
@@ -287,7 +289,7 @@ extension ReplicaDisks {
     func quarantine(_ folders: [PartitionFolder], on disk: ReplicaDisk) throws(LogError) {
         guard !folders.isEmpty, let index = position(of: disk) else { return }
         let new = try disk.directory.quarantine(folders)
-        for folder in folders where existing(folder) === disk { forget(folder) }
+        for folder in folders where diskHolding(folder) === disk { forget(folder) }
         strays.withLock { $0[index] += new }
         let shown = new.prefix(10).map(\.name).joined(separator: ", ")
         logger.critical(
@@ -320,7 +322,7 @@ extension ReplicaDisks {
         let disk = disks[index]
         try disk.directory.restore(stray, as: folder)
         strays.withLock { $0[index].removeAll { $0 == stray } }
-        moved(folder, to: disk)
+        recordPlacement(folder, to: disk)
         logger.notice(
             "restored a stray log",
             metadata: [

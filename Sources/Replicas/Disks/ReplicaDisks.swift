@@ -41,9 +41,9 @@ package final class ReplicaDisks: Sendable {
         /// The number of folders on each disk.
         var counts: [Int]
         /// The disks of each folder that exists on more than one.
-        var copies: [PartitionFolder: [Int]] = [:]
+        var duplicates: [PartitionFolder: [Int]] = [:]
         /// The duplicate folders whose current copy cannot be determined.
-        var undecided: Set<PartitionFolder> = []
+        var unresolvedDuplicates: Set<PartitionFolder> = []
         /// The partitions whose removed logs are still in a failed directory, with the disk's index.
         var deferredRemovals: [TopicPartition: Int] = [:]
         /// The paths of the directories that get no new logs; `*` means all.
@@ -83,7 +83,7 @@ package final class ReplicaDisks: Sendable {
                 leftoverCopies.append(try directory.futureFolders())
                 for folder in folders {
                     if let other = placement.disk[folder] {
-                        placement.copies[folder, default: [other]].append(disks.count)
+                        placement.duplicates[folder, default: [other]].append(disks.count)
                     } else {
                         placement.disk[folder] = disks.count
                     }
@@ -138,7 +138,7 @@ package final class ReplicaDisks: Sendable {
         let directory = try LogDirectory.open(path, fileSystem: fileSystem)
         let folders = try directory.partitionFolders()
         do throws(LogError) {
-            try directory.forgetDeleted()
+            try directory.reconcileCheckpoints()
         } catch {
             // Not fatal: this process knows that the logs are deleted, and removing their files may free space.
             guard case .io(let cause) = error, cause.isOutOfSpace else { throw error }
@@ -201,7 +201,7 @@ package final class ReplicaDisks: Sendable {
         _ folder: PartitionFolder, topicID: TopicID, brokerEpoch: BrokerEpoch = .none,
         config: LogConfig, mayCreate: Bool = true, recovery: RecoveryOptions = RecoveryOptions()
     ) throws(LogError) -> (log: Log, disk: ReplicaDisk, report: RecoveryReport?) {
-        guard !placement.withLock({ $0.undecided.contains(folder) }) else {
+        guard !placement.withLock({ $0.unresolvedDuplicates.contains(folder) }) else {
             throw .offline(
                 "it exists in several log directories, and the current copy cannot be determined; remove all"
                     + " but one")
@@ -215,7 +215,7 @@ package final class ReplicaDisks: Sendable {
         }
         /// The disk that held records, now missing or quarantined, that may have been this partition's.
         var lostOn: ReplicaDisk?
-        if let disk = existing(folder) {
+        if let disk = diskHolding(folder) {
             try disk.directory.health.check()
             if let identity = try disk.directory.identity(of: folder.name),
                 identity.topicID == topicID
@@ -247,10 +247,10 @@ package final class ReplicaDisks: Sendable {
             // S4: the new log is marked corrupt, so that the records are refetched and not silently lost.
             let (log, report) = try disk.directory.createMissingLog(
                 folder, topicID: topicID, brokerEpoch: brokerEpoch, config: config)
-            moved(folder, to: disk)
+            recordPlacement(folder, to: disk)
             return (log, disk, report)
         }
-        let disk = existing(folder) ?? place(folder)
+        let disk = diskHolding(folder) ?? place(folder)
         do throws(LogError) {
             let log = try disk.directory.createLog(
                 folder, topicID: topicID, brokerEpoch: brokerEpoch, config: config)
@@ -278,9 +278,9 @@ package final class ReplicaDisks: Sendable {
     }
 
     /// Returns whether any directory has the folder, regardless of its contents.
-    func hasFolder(_ folder: PartitionFolder) -> Bool { existing(folder) != nil }
+    func hasFolder(_ folder: PartitionFolder) -> Bool { diskHolding(folder) != nil }
 
-    func existing(_ folder: PartitionFolder) -> ReplicaDisk? {
+    func diskHolding(_ folder: PartitionFolder) -> ReplicaDisk? {
         placement.withLock { $0.disk[folder] }.map { disks[$0] }
     }
 
@@ -326,7 +326,7 @@ package final class ReplicaDisks: Sendable {
     }
 
     /// Records that a partition's log is now on `disk`.
-    func moved(_ folder: PartitionFolder, to disk: ReplicaDisk) {
+    func recordPlacement(_ folder: PartitionFolder, to disk: ReplicaDisk) {
         guard let index = position(of: disk) else { return }
         placement.withLock { placement in
             if let old = placement.disk.updateValue(index, forKey: folder) {

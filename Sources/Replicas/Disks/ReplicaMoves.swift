@@ -115,11 +115,11 @@ extension ReplicaManager {
                 guard let plan = onLoop(replica, { $0.log?.copyPlan() }) else {
                     throw .closed
                 }
-                if round > 0, copy.missing(of: plan) <= Self.maxFinalBytes { break }
+                if round > 0, copy.remainingBytes(of: plan) <= Self.maxFinalBytes { break }
                 guard round < Self.maxRounds else {
                     throw .offline("records arrive as fast as they are copied; raise the rate")
                 }
-                try checkFreeSpace(for: copy.missing(of: plan), on: move.target)
+                try checkFreeSpace(for: copy.remainingBytes(of: plan), on: move.target)
                 round += 1
                 try copy.copy(plan) { count throws(LogError) in
                     guard !move.isCancelled else { throw .closed }
@@ -174,7 +174,7 @@ extension ReplicaManager {
         var leftover: String?
         do throws(LogError) {
             leftover = try copy.finish(opened.log, highWatermark: highWatermark)
-            disks.moved(folder, to: move.target)
+            disks.recordPlacement(folder, to: move.target)
         } catch {
             failure = error
             copy.abandon()
@@ -200,7 +200,7 @@ extension ReplicaManager {
             let isAbandoned = failure != nil && source.hasFailed
             result = isAbandoned ? .success((.healthy(opened), highWatermark)) : .failure(error)
         }
-        replica.eventLoop.execute { self.opened(replica, result) }
+        replica.eventLoop.execute { self.returnLog(replica, result) }
         if let failure { throw failure }
         logger.info(
             "a replica was moved",

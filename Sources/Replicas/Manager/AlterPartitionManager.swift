@@ -92,7 +92,7 @@ package final class AlterPartitionManager: Sendable {
         for waiting in batch {
             let outcome = outcomes[waiting.replica.id] ?? defaultOutcome
             waiting.replica.eventLoop.execute {
-                waiting.replica.proposalSettled(
+                waiting.replica.proposalCompleted(
                     attempt: waiting.proposal.attempt, leaderEpoch: waiting.proposal.leaderEpoch,
                     outcome)
             }

@@ -12,7 +12,7 @@ struct LogOpenRequest: Sendable {
     /// The broker epoch to record in a new log.
     var brokerEpoch: BrokerEpoch
     /// Whether the broker waits for this log before it serves.
-    var isAwaited: Bool
+    var isRequiredAtStartup: Bool
     var recovery: RecoveryOptions
 }
 

@@ -112,7 +112,7 @@ package final class RecordWorkers: Sendable {
                 } else {
                     job.abandon()
                 }
-                ended(job)
+                jobCompleted(job)
             }
         }
     }
@@ -135,7 +135,7 @@ package final class RecordWorkers: Sendable {
         }
     }
 
-    private func ended(_ job: Job) {
+    private func jobCompleted(_ job: Job) {
         memory.release(job.maxBytes, to: .decompression)
         state.withLock { state in
             state.running -= 1

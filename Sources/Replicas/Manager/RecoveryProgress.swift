@@ -9,7 +9,7 @@ final class RecoveryProgress: Sendable {
         var total = (logs: 0, bytes: 0)
         var done = (logs: 0, bytes: 0)
         var start = MonotonicTime.zero
-        var lastLine = MonotonicTime.zero
+        var lastLoggedAt = MonotonicTime.zero
     }
 
     private static let logInterval = Duration.seconds(2)
@@ -23,7 +23,7 @@ final class RecoveryProgress: Sendable {
 
     func start(logs: Int, now: MonotonicTime = SystemClock.now) {
         state.withLock { state in
-            state = State(total: (logs, 0), start: now, lastLine: now)
+            state = State(total: (logs, 0), start: now, lastLoggedAt: now)
         }
     }
 
@@ -42,13 +42,13 @@ final class RecoveryProgress: Sendable {
             state.done.bytes += checkedBytes
             guard state.done.logs < state.total.logs else {
                 // The summary is logged only if progress was logged before.
-                guard state.lastLine > state.start else { return nil }
+                guard state.lastLoggedAt > state.start else { return nil }
                 return "recovered \(state.total.logs) logs,"
                     + " \(Self.gigabytes(state.done.bytes)) GB checked,"
                     + " in \((now - state.start).milliseconds) ms"
             }
-            guard now - state.lastLine >= Self.logInterval else { return nil }
-            state.lastLine = now
+            guard now - state.lastLoggedAt >= Self.logInterval else { return nil }
+            state.lastLoggedAt = now
             return Self.line(state, elapsed: now - state.start)
         }
         if let line { logger.info("\(line)") }

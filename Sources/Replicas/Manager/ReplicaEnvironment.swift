@@ -8,8 +8,8 @@ package final class ReplicaEnvironment: Sendable {
     package let nodeID: NodeID
     let throttles: ReplicationThrottles
     let fetchers: ReplicaFetchers
-    let proposals: AlterPartitionManager
-    let reports: ReplicaReporter
+    let alterPartitionManager: AlterPartitionManager
+    let reporter: ReplicaReporter
     package let lostRecords = LostRecords()
     package let unreadableLogs = UnreadableLogs()
     package let memory: MemoryBudget
@@ -23,8 +23,8 @@ package final class ReplicaEnvironment: Sendable {
 
     init(
         nodeID: NodeID, throttles: ReplicationThrottles, fetchers: ReplicaFetchers,
-        proposals: AlterPartitionManager,
-        reports: ReplicaReporter, memory: MemoryBudget, workers: RecordWorkers,
+        alterPartitionManager: AlterPartitionManager,
+        reporter: ReplicaReporter, memory: MemoryBudget, workers: RecordWorkers,
         pool: WorkerPool, limits: StateLimits,
         wallClock: @escaping @Sendable () -> Int64, logger: Logger
     ) {
@@ -36,8 +36,8 @@ package final class ReplicaEnvironment: Sendable {
         self.nodeID = nodeID
         self.throttles = throttles
         self.fetchers = fetchers
-        self.proposals = proposals
-        self.reports = reports
+        self.alterPartitionManager = alterPartitionManager
+        self.reporter = reporter
         self.logger = logger
     }
 

@@ -22,7 +22,7 @@ extension ReplicaManager {
     }
 
     private func reopenLater(_ disk: ReplicaDisk, attempts: Int) {
-        let delay = Self.reopeningBackoff.pause(after: attempts + 1)
+        let delay = Self.reopeningBackoff.delay(after: attempts + 1)
         controlLoop.scheduleTask(in: TimeAmount(delay)) { [weak self] in
             self?.reopen(disk, attempts: attempts + 1)
         }

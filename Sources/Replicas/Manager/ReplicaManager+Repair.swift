@@ -18,7 +18,7 @@ extension ReplicaManager {
         onStorageThread { [self] in
             let outcome = Self.verify(opened, corruptFrom: end, isCorrupt: isCorrupt)
             replica.eventLoop.execute {
-                self.opened(replica, outcome.map { ($0, replica.highWatermark) })
+                self.returnLog(replica, outcome.map { ($0, replica.highWatermark) })
             }
         }
     }
@@ -76,7 +76,7 @@ extension ReplicaManager {
     private func repaired(_ replica: Replica, _ corrupt: CorruptLog, _ failure: LogError?) {
         let highWatermark = replica.highWatermark
         guard let failure else {
-            return opened(replica, .success((.healthy(corrupt.opened), highWatermark)))
+            return returnLog(replica, .success((.healthy(corrupt.opened), highWatermark)))
         }
         let delay = replica.reopener.backOff()
         if replica.reopener.failures == 1 {
@@ -85,7 +85,7 @@ extension ReplicaManager {
                 metadata: ["partition": "\(replica.name)", "error": "\(failure)"])
         }
         replica.eventLoop.scheduleTask(in: delay) {
-            self.opened(replica, .success((.corrupt(corrupt), highWatermark)))
+            self.returnLog(replica, .success((.corrupt(corrupt), highWatermark)))
         }
     }
 }

@@ -21,7 +21,7 @@ extension ReplicaManager {
         // A later failure must not make the broker appear to be starting.
         if wasReady { return true }
         guard case .done = startup, pendingRequiredLogs.isEmpty,
-            environment.reports.hasNoPendingReports
+            environment.reporter.hasNoPendingReports
         else {
             return false
         }

@@ -35,7 +35,8 @@ extension ReplicaManager {
             waiting.append(
                 LogOpenRequest(
                     replica: replica, absence: absence, brokerEpoch: epoch,
-                    isAwaited: pendingRequiredLogs.contains(replica.id), recovery: recovery))
+                    isRequiredAtStartup: pendingRequiredLogs.contains(replica.id),
+                    recovery: recovery))
         }
         let threads = openQueue.add(
             waiting, isUrgent: isUrgent, maxThreads: pools.storage.threadCount)
@@ -78,19 +79,21 @@ extension ReplicaManager {
                     ])
                 let corrupt = CorruptLog(
                     opened: opened, offset: offset,
-                    endsAtOffset: report?.isOnlyTailMissing ?? false,
+                    isOnlyTailMissing: report?.isOnlyTailMissing ?? false,
                     readError: report?.readError)
                 result = .success((.corrupt(corrupt), highWatermark))
-            } else if let known = opening.recovery.abandoned, log.logEndOffset < known.requiredEnd {
+            } else if let abandoned = opening.recovery.abandoned,
+                log.logEndOffset < abandoned.requiredEnd
+            {
                 logger.error(
                     "records that may be committed were lost when the log directory failed",
                     metadata: [
                         "partition": "\(folder)", "from": "\(log.logEndOffset)",
-                        "to": "\(known.requiredEnd)",
+                        "to": "\(abandoned.requiredEnd)",
                     ])
                 let corrupt = CorruptLog(
-                    opened: opened, offset: log.logEndOffset, endsAtOffset: true,
-                    lacksOnlyUnsynced: log.logEndOffset >= known.durableEnd)
+                    opened: opened, offset: log.logEndOffset, isOnlyTailMissing: true,
+                    lacksOnlyUnsynced: log.logEndOffset >= abandoned.durableEnd)
                 result = .success((.corrupt(corrupt), highWatermark))
             } else {
                 result = .success((.healthy(opened), highWatermark))
@@ -101,9 +104,9 @@ extension ReplicaManager {
         }
         recoveryProgress.opened(checkedBytes: checkedBytes)
         replica.eventLoop.execute { [self] in
-            opened(replica, result)
+            returnLog(replica, result)
             // Last, so that the broker does not count as ready before the replica has queued its reports.
-            if opening.isAwaited { requiredLogOpenCompleted(replica.id) }
+            if opening.isRequiredAtStartup { requiredLogOpenCompleted(replica.id) }
         }
     }
 
@@ -115,7 +118,7 @@ extension ReplicaManager {
             If no replica has it, the partition has no leader until `millrace topic restore` finds its records, or an \
             unclean election is allowed for its topic (unclean.leader.election.enable=true)
             """, metadata: ["partition": "\(replica.name)"])
-        environment.reports.report(replica.id, .online, isLost: true)
+        environment.reporter.report(replica.id, .online, isLost: true)
     }
 
     private func logRecovery(_ report: RecoveryReport?, of folder: PartitionFolder) {
@@ -143,7 +146,7 @@ extension ReplicaManager {
     }
 
     /// Passes a log to its replica, unless that has closed meanwhile, and ends the pending operation.
-    func opened(_ replica: Replica, _ result: Result<(OpenResult, Offset), LogError>) {
+    func returnLog(_ replica: Replica, _ result: Result<(OpenResult, Offset), LogError>) {
         switch result {
         case .success((let opening, let highWatermark)):
             let opened = opening.opened
@@ -200,7 +203,7 @@ extension ReplicaManager {
 
     /// Returns the retry backoff after this many failures.
     static func backoff(after failures: Int) -> TimeAmount {
-        TimeAmount(Backoff(initial: .seconds(1), limit: .seconds(10)).pause(after: failures))
+        TimeAmount(Backoff(initial: .seconds(1), limit: .seconds(10)).delay(after: failures))
     }
 
     // MARK: Removing
@@ -218,7 +221,7 @@ extension ReplicaManager {
             let logs = disk.removals.take()
             guard !logs.isEmpty else { return }
             let leftovers = disks.remove(logs, on: disk)
-            controlLoop.execute { for log in logs { self.folderIsFree(log.folder) } }
+            controlLoop.execute { for log in logs { self.releaseFolder(log.folder) } }
             disks.removeFiles(of: leftovers, on: disk)
             // Before these operations end, or a shutdown would not wait for the next batch.
             removeLogs(on: disk)
@@ -234,11 +237,11 @@ extension ReplicaManager {
                 try disks.removeUnopened(folder, topicID: replica.id.topic)
             }
             pendingOperations.end()
-            controlLoop.execute { self.folderIsFree(folder) }
+            controlLoop.execute { self.releaseFolder(folder) }
         }
     }
 
-    private func folderIsFree(_ folder: PartitionFolder) {
+    private func releaseFolder(_ folder: PartitionFolder) {
         folders[folder] = nil
         guard let waiting = waitingForFolder.removeValue(forKey: folder) else { return }
         open(waiting)
@@ -324,7 +327,7 @@ extension ReplicaManager {
         await pools.scrubber.shutdown()
         await withCheckedContinuation { continuation in
             controlLoop.execute { [self] in
-                environment.reports.close()
+                environment.reporter.close()
                 continuation.resume()
             }
         }

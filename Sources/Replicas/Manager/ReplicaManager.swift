@@ -43,7 +43,7 @@ package final class ReplicaManager: @unchecked Sendable {
     /// Called once when `isReady` becomes true.
     package var onReady: (() -> Void)?
     var startup = Startup.new
-    /// The partitions whose logs must open before the broker serves; see `PartitionAssignment.isAwaited`.
+    /// The partitions whose logs must open before the broker serves; see `PartitionAssignment.isRequiredAtStartup`.
     var pendingRequiredLogs: Set<TopicPartition> = []
     /// The partitions that were assigned here at registration; see `LogAbsence`.
     var assignedAtRegistration: Set<TopicPartition> = []
@@ -127,12 +127,12 @@ package final class ReplicaManager: @unchecked Sendable {
                     clusterID: options.clusterID, nodeID: options.nodeID,
                     maxWait: options.node.replicaFetchMaxWait,
                     maxBytes: options.node.replicaFetchMaxBytes),
-                copies: throttles.follower, connect: connectToLeader, brokerEpoch: currentEpoch,
+                throttle: throttles.follower, connect: connectToLeader, brokerEpoch: currentEpoch,
                 logger: logger),
-            proposals: AlterPartitionManager(
+            alterPartitionManager: AlterPartitionManager(
                 nodeID: options.nodeID, brokerEpoch: currentEpoch, send: alterPartition,
                 logger: logger),
-            reports: ReplicaReporter(
+            reporter: ReplicaReporter(
                 nodeID: options.nodeID, eventLoop: controlLoop, brokerEpoch: currentEpoch,
                 send: reportReplicas,
                 onCorruptionAcknowledged: { id in
@@ -163,7 +163,7 @@ package final class ReplicaManager: @unchecked Sendable {
     }
 
     /// Records the broker epoch of the newest registration.
-    package func registered(epoch: BrokerEpoch, hasLostDirectories: Bool = false) {
+    package func recordRegistration(epoch: BrokerEpoch, hasLostDirectories: Bool = false) {
         brokerEpochBox.value.withLock { $0 = epoch }
         brokerEpochBox.hasLostDirectories.withLock { $0 = hasLostDirectories }
     }
@@ -219,8 +219,8 @@ package final class ReplicaManager: @unchecked Sendable {
     private func updateDispositions(_ image: MetadataImage, _ delta: MetadataDelta) {
         dispositions.image = image
         for name in delta.removedTopics.values {
-            for shard in shards { shard.traffics.forget(name) }
-            shards.first?.traffics.labelLimiter.forget(name)
+            for shard in shards { shard.topicTraffic.forget(name) }
+            shards.first?.topicTraffic.labelLimiter.forget(name)
         }
         for topic in delta.deletedTopics where !image.deletedTopics.contains(topic) {
             dispositions.deletedTopics.insert(topic)
@@ -253,7 +253,7 @@ package final class ReplicaManager: @unchecked Sendable {
             lastTopic = topic
             let assignment = PartitionAssignment(state)
             let isUrgent =
-                !isFirst || mayMetadataBeOlder || assignment.isAwaited(from: options.nodeID)
+                !isFirst || mayMetadataBeOlder || assignment.isRequiredAtStartup(on: options.nodeID)
             if isFirst, isUrgent { pendingRequiredLogs.insert(id) }
             let replica: Replica
             if let present = self.replica(id) {
@@ -396,7 +396,7 @@ package final class ReplicaManager: @unchecked Sendable {
             if index.byName[replica.topic]?.isEmpty == true { index.byName[replica.topic] = nil }
         }
         if waitingForFolder[replica.folder] === replica { waitingForFolder[replica.folder] = nil }
-        environment.reports.forget(replica.id)
+        environment.reporter.forget(replica.id)
         moves.cancel(replica.id)
         assignedAtRegistration.remove(replica.id)
         guard pendingOperations.begin() else { return }

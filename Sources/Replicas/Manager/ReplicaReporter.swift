@@ -21,7 +21,7 @@ package final class ReplicaReporter: @unchecked Sendable {
         var isLost: Bool
         var logEnd: LogEnd?
         /// Whether this only offers the log end for an election, and replaces no other kind of report.
-        var isOffer: Bool
+        var isCandidacyOnly: Bool
         /// Distinguishes this report from earlier ones on the same replica.
         var number: UInt64
     }
@@ -59,10 +59,10 @@ package final class ReplicaReporter: @unchecked Sendable {
         self.logger = logger
     }
 
-    /// Whether no report is pending, ignoring offers, which are repeated until the broker serves.
+    /// Whether no report is pending, ignoring candidacy reports, which are repeated until the broker serves.
     var hasNoPendingReports: Bool {
         eventLoop.preconditionInEventLoop()
-        return pending.values.allSatisfy(\.isOffer)
+        return pending.values.allSatisfy(\.isCandidacyOnly)
     }
 
     /// Queues a report on a replica, replacing the pending one; callable on any thread.
@@ -81,7 +81,8 @@ package final class ReplicaReporter: @unchecked Sendable {
             pending[id] = PendingReport(
                 state: state, logEpoch: logEpoch ?? pending[id]?.logEpoch,
                 isLost: isLost || pending[id]?.isLost == true, logEnd: logEnd,
-                isOffer: logEnd != nil && pending[id]?.isOffer != false, number: lastNumber)
+                isCandidacyOnly: logEnd != nil && pending[id]?.isCandidacyOnly != false,
+                number: lastNumber)
             sendSoon(after: .zero)
         }
     }
@@ -153,10 +154,10 @@ package final class ReplicaReporter: @unchecked Sendable {
     private func apply(_ results: [ReplicaReportResult], to sent: [TopicPartition: UInt64]) {
         for response in results {
             guard let entry = pending[response.id], entry.number == sent[response.id],
-                response.refusal != .notController
+                response.error != .notController
             else { continue }
             pending[response.id] = nil
-            guard let refusal = response.refusal else {
+            guard let refusal = response.error else {
                 if entry.state == .corrupt { onCorruptionAcknowledged(response.id) }
                 continue
             }

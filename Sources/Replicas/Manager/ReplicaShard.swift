@@ -11,7 +11,7 @@ import Synchronization
 
 /// The replicas of one data event loop, with their shared broker statuses, timer and flush queue.
 package final class ReplicaShard: @unchecked Sendable {
-    // Sendable: `flushed` and `stalls` are locked; everything else is confined to `eventLoop`.
+    // Sendable: `flushResults` and `stalls` are locked; everything else is confined to `eventLoop`.
 
     private struct FlushResult: Sendable {
         var replica: Replica
@@ -19,7 +19,7 @@ package final class ReplicaShard: @unchecked Sendable {
         var result: Result<Void, LogError>
     }
 
-    struct FollowerReads: Hashable {
+    struct ReadSlotKey: Hashable {
         var follower: NodeID
         var disk: ObjectIdentifier
         /// Whether the reads are for adding replicas, which must not delay other reads.
@@ -28,7 +28,7 @@ package final class ReplicaShard: @unchecked Sendable {
         init(_ read: FollowerRead) {
             follower = read.follower
             disk = ObjectIdentifier(read.disk)
-            areThrottled = read.isCopy
+            areThrottled = read.isThrottled
         }
     }
 
@@ -47,31 +47,31 @@ package final class ReplicaShard: @unchecked Sendable {
     /// How long a write may wait for a minority of the ISR (P23).
     private(set) var maxWriteWait: Duration
     /// The running reads per follower and disk, counted separately so that a hung disk does not block other disks.
-    private var followerReads: [FollowerReads: Int] = [:]
+    private var followerReads: [ReadSlotKey: Int] = [:]
     /// The partitions that wait for a read slot, in order.
-    private(set) var awaitingRead: [FollowerReads: Deque<FollowedPartition>] = [:]
+    private(set) var awaitingRead: [ReadSlotKey: Deque<FollowedPartition>] = [:]
     private var timer: RepeatedTask?
     /// The replicas with a near deadline, usually a few out of thousands.
-    private var ticking: [Replica] = []
+    private var nearDeadlineReplicas: [Replica] = []
     /// The replicas with a distant deadline, such as the maximum follower lag; there may be thousands.
-    private var deferred: [Replica] = []
+    private var deferredReplicas: [Replica] = []
     /// The replicas with recent client traffic.
-    private var busy: [Replica] = []
+    private var activeReplicas: [Replica] = []
     private var ticks = 0
     private var newLeaderships: [Leadership] = []
     package let waitingFetches = WaitingFetches()
     /// The client traffic by topic, for metrics.
-    package let traffics: TopicTrafficRegistry
+    package let topicTraffic: TopicTrafficRegistry
     package internal(set) var replicationCounts = ReplicationCounts()
     /// The recent produce latencies, for the adaptive replication throttle.
     var produceLatencies = DurationHistogram.writeLatencies
     /// The replicas to flush at the end of this event loop tick.
-    private var unflushed: [Replica] = []
+    private var replicasToFlush: [Replica] = []
     private var stallDetector = StallDetector()
     /// The findings of the last `detectStalls`; locked, so that they can be read while the loop is busy.
     let stalls = Mutex<[String]>([])
     // Locked, because flusher threads append here, so that many results reach the loop in one task.
-    private let flushed = Mutex<[FlushResult]>([])
+    private let flushResults = Mutex<[FlushResult]>([])
 
     /// The interval at which client and follower deadlines are checked.
     private static let tickInterval = TimeAmount.milliseconds(20)
@@ -84,7 +84,7 @@ package final class ReplicaShard: @unchecked Sendable {
         eventLoop: any EventLoop, maxReplicaLag: Duration, maxWriteWait: Duration,
         measuredTopics: MetricLabelLimiter = MetricLabelLimiter(limit: 0)
     ) {
-        traffics = TopicTrafficRegistry(measuredTopics)
+        topicTraffic = TopicTrafficRegistry(measuredTopics)
         self.eventLoop = eventLoop
         self.maxReplicaLag = maxReplicaLag
         self.maxWriteWait = maxWriteWait
@@ -103,35 +103,35 @@ package final class ReplicaShard: @unchecked Sendable {
             waitingFetches.expire(now: now)
             ticks += 1
             if ticks % Self.ticksPerDeferral == 0 { endDeferrals() }
-            guard !ticking.isEmpty else { return }
-            let replicas = ticking
-            ticking = []
+            guard !nearDeadlineReplicas.isEmpty else { return }
+            let replicas = nearDeadlineReplicas
+            nearDeadlineReplicas = []
             for replica in replicas {
                 let isDeferred = replica.timer.fire(now: now, horizon: now + Self.deferralHorizon)
-                if isDeferred { deferred.append(replica) }
+                if isDeferred { deferredReplicas.append(replica) }
             }
         }
     }
 
     private func endDeferrals() {
-        let replicas = deferred
-        deferred = []
+        let replicas = deferredReplicas
+        deferredReplicas = []
         for replica in replicas { replica.timer.endDeferral() }
     }
 
     /// Checks the replica's deadlines on every tick until it has none; see `ReplicaTimer.arm`.
-    func tick(_ replica: Replica) {
+    func scheduleTick(_ replica: Replica) {
         eventLoop.preconditionInEventLoop()
-        ticking.append(replica)
+        nearDeadlineReplicas.append(replica)
     }
 
     private func stop() {
         eventLoop.preconditionInEventLoop()
         timer?.cancel()
         timer = nil
-        ticking = []
-        deferred = []
-        busy = []
+        nearDeadlineReplicas = []
+        deferredReplicas = []
+        activeReplicas = []
         replicas = [:]
     }
 
@@ -169,7 +169,7 @@ package final class ReplicaShard: @unchecked Sendable {
     /// Includes the replica in load reports until it is idle.
     func watchTraffic(of replica: Replica) {
         eventLoop.preconditionInEventLoop()
-        busy.append(replica)
+        activeReplicas.append(replica)
     }
 
     /// Returns the loads that differ significantly from the last report; see `ReplicaTraffic.takeLoad`.
@@ -180,14 +180,14 @@ package final class ReplicaShard: @unchecked Sendable {
     ) -> [LoadReport.Partition] {
         eventLoop.preconditionInEventLoop()
         var loads: [LoadReport.Partition] = []
-        for replica in includingIdle ? Array(replicas.values) : busy {
+        for replica in includingIdle ? Array(replicas.values) : activeReplicas {
             guard let load = replica.traffic.takeLoad(isComplete: isComplete, minInterval: gap)
             else {
                 continue
             }
             loads.append(LoadReport.Partition(id: replica.id, load: load))
         }
-        busy.removeAll { !$0.traffic.isActive || $0.isClosed }
+        activeReplicas.removeAll { !$0.traffic.isActive || $0.isClosed }
         return loads
     }
 
@@ -263,19 +263,19 @@ package final class ReplicaShard: @unchecked Sendable {
     }
 
     /// Takes a read slot if one is free; `end` releases it.
-    func begin(_ read: FollowerRead) -> Bool {
+    func acquireReadSlot(_ read: FollowerRead) -> Bool {
         eventLoop.preconditionInEventLoop()
-        let count = followerReads[FollowerReads(read), default: 0]
+        let count = followerReads[ReadSlotKey(read), default: 0]
         guard count < FollowerRead.limit else { return false }
-        followerReads[FollowerReads(read)] = count + 1
+        followerReads[ReadSlotKey(read)] = count + 1
         return true
     }
 
-    func end(_ read: FollowerRead) {
+    func releaseReadSlot(_ read: FollowerRead) {
         eventLoop.preconditionInEventLoop()
-        let count = followerReads[FollowerReads(read), default: 0]
+        let count = followerReads[ReadSlotKey(read), default: 0]
         invariant(count > 0, "a read for \(read.follower) ended twice")
-        followerReads[FollowerReads(read)] = count > 1 ? count - 1 : nil
+        followerReads[ReadSlotKey(read)] = count > 1 ? count - 1 : nil
         wakeFollowerReads()
     }
 
@@ -284,7 +284,7 @@ package final class ReplicaShard: @unchecked Sendable {
         eventLoop.preconditionInEventLoop()
         guard !partition.isAwaitingRead else { return }
         partition.isAwaitingRead = true
-        awaitingRead[FollowerReads(read), default: []].append(partition)
+        awaitingRead[ReadSlotKey(read), default: []].append(partition)
     }
 
     /// Dequeues the partitions of a closed stream, which would otherwise stay queued while a disk hangs.
@@ -316,14 +316,14 @@ package final class ReplicaShard: @unchecked Sendable {
     /// Schedules `ReplicaFlusher.takeScheduled` for the end of this event loop tick.
     func flushSoon(_ replica: Replica) {
         eventLoop.preconditionInEventLoop()
-        unflushed.append(replica)
-        if unflushed.count == 1 { eventLoop.execute { self.flushDue() } }
+        replicasToFlush.append(replica)
+        if replicasToFlush.count == 1 { eventLoop.execute { self.submitScheduledFlushes() } }
     }
 
     /// Submits the scheduled flushes to the flushers of their log directories.
-    private func flushDue() {
-        let replicas = unflushed
-        unflushed = []
+    private func submitScheduledFlushes() {
+        let replicas = replicasToFlush
+        replicasToFlush = []
         var flushes: [(flusher: LogFlusher, tickets: [LogFlusher.Flush])] = []
         for replica in replicas {
             guard let (ticket, flusher) = replica.flusher.takeScheduled() else { continue }
@@ -341,7 +341,7 @@ package final class ReplicaShard: @unchecked Sendable {
 
     /// Queues a flush result for the event loop; called on a flusher thread.
     private func enqueue(_ result: FlushResult) {
-        let isFirst = flushed.withLock { results in
+        let isFirst = flushResults.withLock { results in
             results.append(result)
             return results.count == 1
         }
@@ -350,12 +350,12 @@ package final class ReplicaShard: @unchecked Sendable {
     }
 
     private func deliverFlushResults() {
-        let results = flushed.withLock { results in
+        let results = flushResults.withLock { results in
             defer { results = [] }
             return results
         }
         for flush in results { flush.replica.flusher.completed(flush.ticket, flush.result) }
         // Records that were appended meanwhile need not wait for another tick.
-        flushDue()
+        submitScheduledFlushes()
     }
 }

@@ -25,18 +25,18 @@ package final class StateLimits: Sendable {
     private let node: NodeConfiguration
 
     init(_ node: NodeConfiguration, onRefusal: @escaping RejectionHandler) {
-        func quota(_ subject: String, _ setting: Setting<Int>, keepsReserve: Bool = false)
+        func quota(_ subject: String, _ setting: Setting<Int>, reservesHeadroom: Bool = false)
             -> StateQuota
         {
             StateQuota(
                 subject, setting: setting.name, limit: StateQuota.Limit(bytes: node[setting]),
-                keepsReserve: keepsReserve
+                reservesHeadroom: reservesHeadroom
             ) { onRefusal($0, setting.name) }
         }
         let all = Settings.all
         self.node = node
-        groups = quota("groups", all.groupStateMaxBytes, keepsReserve: true)
-        shareGroups = quota("share groups", all.shareStateMaxBytes, keepsReserve: true)
+        groups = quota("groups", all.groupStateMaxBytes, reservesHeadroom: true)
+        shareGroups = quota("share groups", all.shareStateMaxBytes, reservesHeadroom: true)
         transactionalIDs = quota("transactional ids", all.transactionStateMaxBytes)
         openTransactions = quota("open transactions", all.transactionStateMaxBytes)
         activeProducers = quota("active producer ids", all.producerStateMaxBytes)

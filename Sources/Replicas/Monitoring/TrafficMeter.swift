@@ -12,7 +12,7 @@ final class TrafficMeter {
     private static let idleTimeout = Duration.seconds(300)
 
     /// Bytes written, bytes read and requests since the last sample.
-    private var counted = Traffic.zero
+    private var countsSinceSample = Traffic.zero
     private var lastSample: MonotonicTime
     private var lastTraffic: MonotonicTime
     private var average = Traffic.zero
@@ -30,7 +30,7 @@ final class TrafficMeter {
     func count(
         bytesIn: Int, bytesOut: Int, recordsIn: Int = 0, recordsOut: Int = 0, now: MonotonicTime
     ) {
-        counted += Traffic(Double(bytesIn), Double(bytesOut), 1, 0)
+        countsSinceSample += Traffic(Double(bytesIn), Double(bytesOut), 1, 0)
         lastTraffic = now
         topic?.count(
             bytesIn: bytesIn, bytesOut: bytesOut, recordsIn: recordsIn, recordsOut: recordsOut)
@@ -43,9 +43,9 @@ final class TrafficMeter {
         guard now - lastSample >= gap, now > lastSample else { return }
         let seconds = Double((now - lastSample).nanoseconds) / 1e9
         let share = seconds / (Self.window + seconds)
-        average += (counted / seconds - average) * share
+        average += (countsSinceSample / seconds - average) * share
         weight += (1 - weight) * share
-        counted = .zero
+        countsSinceSample = .zero
         lastSample = now
     }
 

@@ -73,7 +73,7 @@ package final class ReplicaRead: LogReader, @unchecked Sendable {
     private func reserveMemory() -> MemoryBudget.Reservation? {
         if let reservation { return reservation }
         guard waitsForMemory else {
-            reservation = replica.environment.memory.takeNow(maxBytes, for: owner)
+            reservation = replica.environment.memory.reserveWithoutWaiting(maxBytes, for: owner)
             return reservation
         }
         let taken = replica.environment.memory.take(maxBytes, for: owner) { reservation in
@@ -84,10 +84,10 @@ package final class ReplicaRead: LogReader, @unchecked Sendable {
             }
         }
         switch taken {
-        case .share(let reservation):
+        case .granted(let reservation):
             self.reservation = reservation
             return reservation
-        case .waits(let waiter):
+        case .queued(let waiter):
             self.waiter = waiter
             return nil
         }

@@ -83,8 +83,8 @@ package final class LeadingReplica: @unchecked Sendable {
     }
 
     /// Records that a write is waiting for the offsets below `end` to commit.
-    func commitAwaited(to end: Offset, now: MonotonicTime) {
-        core.commitAwaited(to: end, now: now)
+    func recordPendingWrite(to end: Offset, now: MonotonicTime) {
+        core.recordPendingWrite(to: end, now: now)
     }
 
     /// Removes and returns the writes that have timed out.

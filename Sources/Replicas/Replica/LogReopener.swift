@@ -58,8 +58,8 @@ struct LogReopener: ReplicaComponent {
     /// Leaves service, drops a log whose directory has failed, and starts to retry opening it.
     func abandon(_ opened: OpenedLog, _ reason: String) {
         // Nothing is confirmed after this, so the durable end covers all that the replica has confirmed.
-        let log = opened.log.abandon(keepsUnsynced: replica.flusher.hasConfirmedUnsynced)
-        // If the directory failed again before the log was back in service, the first facts still hold.
+        let log = opened.log.abandon(keepsUnsynced: replica.flusher.hasAcknowledgedUnsynced)
+        // If the directory failed again before the log was back in service, the state from the first failure still holds.
         if replica.reopenState.abandoned == nil { replica.reopenState.abandoned = log }
         replica.repair.cancelProbe()
         replica.failedToOpen(reason)
@@ -100,10 +100,10 @@ struct LogReopener: ReplicaComponent {
             try? log.close(clean: false)
             eventLoop.execute {
                 // S16: the directory may fail before the log is opened again, and lose its unsynced records.
-                if replica.flusher.hasConfirmedUnsynced, replica.reopenState.abandoned == nil {
+                if replica.flusher.hasAcknowledgedUnsynced, replica.reopenState.abandoned == nil {
                     replica.reopenState.abandoned = log.abandon(keepsUnsynced: true)
                 }
-                manager.opened(replica, .failure(error))
+                manager.returnLog(replica, .failure(error))
             }
         }
     }

@@ -92,11 +92,11 @@ package struct LogRepairer: ReplicaComponent {
         switch replica.phase {
         case .offline(let outage) where outage.isCorrupt:
             replica.updateOutage(
-                .corrupt(corrupt, isKnown: outage.corruption == .known, probe: nil))
+                .corrupt(corrupt, isAcknowledged: outage.corruption == .known, probe: nil))
         case .opening, .paused, .offline:
             replica.leaveService(
                 "\(LogError.corrupt(at: corrupt.offset))",
-                .corrupt(corrupt, isKnown: false, probe: nil))
+                .corrupt(corrupt, isAcknowledged: false, probe: nil))
         case .open, .closed:
             return invariant(false, "\(name) was given a corrupt log while it was \(replica.phase)")
         }
@@ -114,7 +114,7 @@ package struct LogRepairer: ReplicaComponent {
     /// Probes the leader or truncates the log, if the repair is ready for that.
     func advance() {
         guard let outage = replica.outage,
-            case .corrupt(let corrupt, let isKnown, let probe) = outage.location
+            case .corrupt(let corrupt, let isAcknowledged, let probe) = outage.location
         else { return }
         guard !corrupt.opened.disk.hasFailed else {
             return replica.reopener.abandon(corrupt.opened, outage.reason)
@@ -125,8 +125,8 @@ package struct LogRepairer: ReplicaComponent {
         }
         // P3: nothing is truncated while the controller counts this replica in the ISR or ELR.
         let repair = CorruptionRepair(
-            local: environment.nodeID, assignment: assignment, isKnown: isKnown,
-            removesNothing: corrupt.endsAtOffset)
+            local: environment.nodeID, assignment: assignment, isAcknowledged: isAcknowledged,
+            removesNothing: corrupt.isOnlyTailMissing)
         if corrupt.lacksOnlyUnsynced, repair.isOnlyCandidate {
             // As after a power loss: the flush policy has accepted this loss, and no replica has more.
             return truncate(corrupt, refetchingFrom: environment.nodeID)
@@ -174,8 +174,8 @@ package struct LogRepairer: ReplicaComponent {
             }
         let decision = RepairProbeResult(
             content, corruptOffset: corrupt.offset, logStartOffset: log.logStartOffset,
-            highWatermark: replica.highWatermark, leadersHighWatermark: delivery.highWatermark,
-            leadersLogStart: delivery.logStartOffset)
+            highWatermark: replica.highWatermark, leaderHighWatermark: delivery.highWatermark,
+            leaderLogStartOffset: delivery.logStartOffset)
         switch decision {
         case .truncate:
             truncate(corrupt, refetchingFrom: probe.leader)
@@ -214,11 +214,12 @@ package struct LogRepairer: ReplicaComponent {
     }
 
     private func update(_ change: (inout CorruptLog, inout RepairProbe?) -> Void) {
-        guard case .corrupt(var corrupt, let isKnown, var probe)? = replica.outage?.location else {
+        guard case .corrupt(var corrupt, let isAcknowledged, var probe)? = replica.outage?.location
+        else {
             return
         }
         change(&corrupt, &probe)
-        replica.updateOutage(.corrupt(corrupt, isKnown: isKnown, probe: probe))
+        replica.updateOutage(.corrupt(corrupt, isAcknowledged: isAcknowledged, probe: probe))
     }
 }
 
@@ -236,7 +237,7 @@ struct CorruptLog: Sendable {
     var opened: OpenedLog
     var offset: Offset
     /// Whether the records from `offset` on are missing entirely, so that a truncation removes nothing.
-    var endsAtOffset = false
+    var isOnlyTailMissing = false
     /// The failed read at `offset`, if no corruption was found below it.
     var readError: LogError?
     /// Whether the only missing records were committed without a sync, and lost by a failed sync.

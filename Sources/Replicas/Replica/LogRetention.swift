@@ -65,16 +65,17 @@ package struct LogRetention: ReplicaComponent {
             let result = Result { () throws(LogError) in
                 try scan.logStartOffset(by: policy, now: wallClock)
             }
-            eventLoop.execute { [scan] in scanned(scan, result) }
+            eventLoop.execute { [scan] in scanCompleted(scan, result) }
         }
     }
 
-    private func scanned(_ scan: RetentionSnapshot, _ result: Result<Offset?, LogError>) {
+    private func scanCompleted(_ scan: RetentionSnapshot, _ result: Result<Offset?, LogError>) {
         replica.retentionState.isScanning = false
         // If another broker leads by now, it enforces retention itself.
         guard let log, leader != nil else { return }
         do throws(LogError) {
-            guard let found = try result.get(), let start = try log.confirm(found, by: scan)
+            guard let found = try result.get(),
+                let start = try log.revalidateLogStart(found, by: scan)
             else { return }
             advanceStart(to: start)
         } catch {
@@ -174,7 +175,7 @@ package struct LogRetention: ReplicaComponent {
 
     /// Adopts the leader's log start offset, up to this follower's high watermark (P18).
     ///
-    /// - Returns: whether an advance was requested; see `whenStartSettled`.
+    /// - Returns: whether an advance was requested; see `whenLogStartAdvanced`.
     func follow(leaderStart: Offset) -> Bool {
         guard let log, let follower = replica.follower else { return false }
         let start = min(leaderStart, follower.highWatermark)
@@ -186,7 +187,7 @@ package struct LogRetention: ReplicaComponent {
     }
 
     /// Calls `body` once no advance of the log start offset is running.
-    func whenStartSettled(_ body: @escaping () -> Void) {
+    func whenLogStartAdvanced(_ body: @escaping () -> Void) {
         if isAdvancing { replica.retentionState.idleWaiters.append(body) } else { body() }
     }
 
@@ -217,10 +218,12 @@ package struct LogRetention: ReplicaComponent {
             return endAdvance(.failure(.offsetOutOfRange(start, valid: valid)))
         }
         do throws(LogError) {
-            guard let ticket = try log.prepareStart(start) else { return endAdvance(.success(())) }
+            guard let ticket = try log.prepareLogStartAdvance(start) else {
+                return endAdvance(.success(()))
+            }
             opened.disk.threads.run {
                 let result = Result { () throws(LogError) in try ticket.perform() }
-                eventLoop.execute { checkpointed(ticket, result) }
+                eventLoop.execute { checkpointCompleted(ticket, result) }
             }
         } catch {
             replica.storageFailed(error)
@@ -228,14 +231,14 @@ package struct LogRetention: ReplicaComponent {
         }
     }
 
-    private func checkpointed(_ ticket: LogStartTicket, _ result: Result<Void, LogError>) {
+    private func checkpointCompleted(_ ticket: LogStartTicket, _ result: Result<Void, LogError>) {
         guard let log else { return endAdvance(.failure(.closed)) }
         if case .failure(let error) = result {
             replica.storageFailed(error, during: .checkpoint)
             return endAdvance(result)
         }
         let old = log.logStartOffset
-        let retired = log.completeStart(ticket)
+        let retired = log.completeLogStartAdvance(ticket)
         // Otherwise the log was truncated meanwhile, and starts where the truncation left it.
         guard log.logStartOffset > old else { return endAdvance(.failure(.closed)) }
         replica.logStartAdvanced(to: log.logStartOffset)

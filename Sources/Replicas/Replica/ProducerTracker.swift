@@ -23,19 +23,19 @@ struct ProducerExpiry {
     private let interval: Duration
     /// The newest mark that is at least `expiration` old (at first, the log end at opening), and all later ones.
     private var marks: [Mark]
-    private(set) var nextPass: MonotonicTime
+    private(set) var nextCheck: MonotonicTime
 
     /// - Parameter end: the log end offset; producers that appended below it may already be idle.
     init(expiration: Duration, end: Offset, now: MonotonicTime) {
         self.expiration = expiration
         interval = max(.seconds(1), min(.seconds(3_600), expiration / 8))
         marks = [Mark(time: now - expiration, end: end)]
-        nextPass = now + interval
+        nextCheck = now + interval
     }
 
     /// Returns the offset below which a producer's last batch must be for the producer to count as idle.
-    mutating func pass(now: MonotonicTime, end: Offset) -> Offset {
-        nextPass = now + interval
+    mutating func advance(now: MonotonicTime, end: Offset) -> Offset {
+        nextCheck = now + interval
         // The log may have been truncated.
         for index in marks.indices { marks[index].end = min(marks[index].end, end) }
         marks.append(Mark(time: now, end: end))
@@ -142,10 +142,10 @@ package struct ProducerTracker: ReplicaComponent {
             // The config has changed. With offset 0 as the first mark, every producer gets the whole new period.
             replica.producerState.expiry = ProducerExpiry(expiration: expiration, end: 0, now: now)
         }
-        guard var expiry = replica.producerState.expiry, now >= expiry.nextPass, let log else {
+        guard var expiry = replica.producerState.expiry, now >= expiry.nextCheck, let log else {
             return
         }
-        let limit = expiry.pass(now: now, end: log.logEndOffset)
+        let limit = expiry.advance(now: now, end: log.logEndOffset)
         replica.producerState.expiry = expiry
         let (cutoff, overflow) = environment.wallClock().subtractingReportingOverflow(
             expiry.expiration.milliseconds)
@@ -170,8 +170,8 @@ package struct ProducerTracker: ReplicaComponent {
             replica.producerState.eviction
             ?? ProducerExpiry(expiration: ActiveProducers.idleTime, end: 0, now: now)
         defer { replica.producerState.eviction = eviction }
-        guard now >= eviction.nextPass else { return }
-        let limit = eviction.pass(now: now, end: log?.logEndOffset ?? 0)
+        guard now >= eviction.nextCheck else { return }
+        let limit = eviction.advance(now: now, end: log?.logEndOffset ?? 0)
         replica.producerState.active.expire(now: now)
         guard environment.limits.hasTooManyProducers else { return }
         log?.expireProducers(before: .max, belowOffset: limit)

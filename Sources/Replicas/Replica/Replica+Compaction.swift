@@ -59,7 +59,7 @@ extension Replica {
 
     func compacted(to offset: Offset, _ snapshot: CompactionSnapshot) {
         eventLoop.preconditionInEventLoop()
-        log?.compacted(to: offset, snapshot)
+        log?.markCompacted(to: offset, snapshot)
     }
 
     /// Handles a compaction error, and returns whether it should be reported and retried.

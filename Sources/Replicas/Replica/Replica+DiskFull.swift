@@ -17,9 +17,9 @@ extension Replica {
     /// Reports the state of a replica in service if the metadata is wrong about it being offline or full.
     func reportStateIfChanged() {
         guard log != nil, !isAheadOfMetadata, let assignment else { return }
-        let correction = assignment.correction(
+        let stateToReport = assignment.stateToReport(
             by: environment.nodeID, isFull: isFull, isLastAvailableReplica: isLastAvailableReplica)
-        if let correction { environment.reports.report(id, correction) }
+        if let stateToReport { environment.reporter.report(id, stateToReport) }
     }
 
     /// Returns the error for a write to a full disk, which is retriable if another replica can take over.
@@ -44,7 +44,7 @@ extension PartitionAssignment {
     /// Returns the state that `broker` must report for its replica in service; `nil` if the metadata is right.
     ///
     /// - Parameter isLastAvailableReplica: whether no other replica could lead.
-    func correction(
+    func stateToReport(
         by broker: NodeID, isFull: Bool, isLastAvailableReplica: Bool
     ) -> ReplicaReporter.State? {
         let isMarked = offlineReplicas.contains(broker)

@@ -22,13 +22,13 @@ struct FollowerDelivery: Sendable {
     var hasMore: Bool
     var content: Content
     /// Whether the bytes count against the flow control window until they are appended.
-    var isCounted = false
+    var holdsFlowControlWindow = false
 }
 
 /// The result of applying a `FollowerDelivery`.
 enum FollowerAppendResult {
     /// The replica's new position; `isUnsynced` if a flush or an advance of the log start offset is pending.
-    case moved(PartitionFollower.Position, isUnsynced: Bool)
+    case applied(PartitionFollower.Position, isUnsynced: Bool)
     /// Nothing changed, or the replica no longer follows in that epoch.
     case ignored
     /// Fetch again after a backoff.
@@ -205,16 +205,16 @@ extension Replica {
         }
         let isMoving = retention.follow(leaderStart: delivery.logStartOffset)
         wakeReaders(below: highWatermark)
-        return .moved(follower.position, isUnsynced: isUnsynced || isMoving)
+        return .applied(follower.position, isUnsynced: isUnsynced || isMoving)
     }
 
     /// Calls `body` once the appended records are durable, if the leader requires that, and the log start has advanced.
-    func afterFlushAndStartMove(_ body: @escaping () -> Void) {
+    func whenFlushedAndLogStartAdvanced(_ body: @escaping () -> Void) {
         guard let follower, settings.flushPolicy == .commit,
             follower.core.durableEnd < follower.core.logEndOffset
-        else { return retention.whenStartSettled(body) }
+        else { return retention.whenLogStartAdvanced(body) }
         flusher.whenDurable(to: follower.core.logEndOffset) { [self] in
-            retention.whenStartSettled(body)
+            retention.whenLogStartAdvanced(body)
         }
     }
 

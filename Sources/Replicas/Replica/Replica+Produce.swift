@@ -59,7 +59,7 @@ extension Replica {
             // Fail before decompressing batches that cannot be written anyway.
             let target = try writable(acks)
             if !appends.isValidating(for: connection),
-                let checked = try Self.checked({ () throws(RecordError) in
+                let checked = try Self.mappingRecordError({ () throws(RecordError) in
                     try validator.applyIfCheap(to: batches)
                 })
             {
@@ -79,7 +79,9 @@ extension Replica {
             for: connection, maxBytes: validator.maxDecompressedBytes, on: eventLoop
         ) { [validator] in
             Result { () throws(Failure) in
-                try Self.checked { () throws(RecordError) in try validator.apply(to: batches) }
+                try Self.mappingRecordError { () throws(RecordError) in
+                    try validator.apply(to: batches)
+                }
             }
         } then: { [self] result in
             appends.validationEnded(for: connection)
@@ -101,7 +103,7 @@ extension Replica {
         onTicket(ticket)
     }
 
-    private static func checked<Checked>(
+    private static func mappingRecordError<Checked>(
         _ check: () throws(RecordError) -> Checked
     ) throws(Failure) -> Checked {
         do throws(RecordError) {
@@ -146,7 +148,7 @@ extension Replica {
             if write.end <= highWatermark || BrokenRule.acknowledgeAppended.isBroken {
                 write.completion(.success(write.outcome))
             } else {
-                leading.commitAwaited(to: write.end, now: shard.now)
+                leading.recordPendingWrite(to: write.end, now: shard.now)
                 wait(write, in: \.awaitingReplicas)
             }
         }
@@ -233,7 +235,7 @@ extension Replica {
     /// The batch is committed once the high watermark reaches that offset. If this throws, nothing was appended.
     package func append(own batch: ByteBuffer) throws(Failure) -> Offset {
         let target = try checkWritable()
-        let header = try Self.checked { () throws(RecordError) in
+        let header = try Self.mappingRecordError { () throws(RecordError) in
             try RecordBatchHeader(batch, at: batch.readerIndex)
         }
         let write = try append(
@@ -241,7 +243,7 @@ extension Replica {
             timeout: .zero, options: AppendOptions()
         ) { _ in }
         if let leader, write.end > highWatermark {
-            leader.commitAwaited(to: write.end, now: shard.now)
+            leader.recordPendingWrite(to: write.end, now: shard.now)
             timer.arm()
         }
         leader?.wakeFollowers()

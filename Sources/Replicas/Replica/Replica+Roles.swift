@@ -41,7 +41,7 @@ extension Replica {
         than log: Log, _ assignment: PartitionAssignment, previousRole: ReplicaRole
     ) {
         setRole(.aheadOfMetadata)
-        environment.reports.report(id, .offline, logEpoch: log.latestEpoch)
+        environment.reporter.report(id, .offline, logEpoch: log.latestEpoch)
         if case .aheadOfMetadata = previousRole { return }
         environment.logger.critical(
             """
@@ -177,7 +177,7 @@ extension Replica {
     /// Sends a follower's current position to the leader; does nothing in other roles.
     func reportFetchPosition() {
         guard let follower else { return }
-        environment.fetchers.moved(id, leader: follower.leader, to: follower.position)
+        environment.fetchers.reportPosition(id, leader: follower.leader, to: follower.position)
     }
 
     // MARK: The leader's core
@@ -228,7 +228,7 @@ extension Replica {
                             + " min.insync.replicas; the outcome of the write is unknown"),
                     alsoAwaitingDisk: false)
             case .propose(let proposal):
-                environment.proposals.send(proposal, of: self)
+                environment.alterPartitionManager.send(proposal, of: self)
                 // P22: writes may now wait for a replica that was throttled until now.
                 leader.wakeFollowers()
             }
@@ -237,10 +237,11 @@ extension Replica {
     }
 
     /// Passes the outcome of a proposed ISR change to the leader's core.
-    func proposalSettled(attempt: UInt64, leaderEpoch: LeaderEpoch, _ outcome: ISRProposalOutcome) {
+    func proposalCompleted(attempt: UInt64, leaderEpoch: LeaderEpoch, _ outcome: ISRProposalOutcome)
+    {
         eventLoop.preconditionInEventLoop()
         // An expected race: the proposal was made in an earlier leader epoch.
         guard leader?.leaderEpoch == leaderEpoch else { return }
-        withLeader { $0.proposalSettled(attempt: attempt, outcome, now: shard.now) }
+        withLeader { $0.proposalCompleted(attempt: attempt, outcome, now: shard.now) }
     }
 }

@@ -111,13 +111,13 @@ extension Replica {
                 // The records follow after the disk read; the high watermark need not wait for them.
                 return leader.highWatermark > fetch.highWatermark ? response : nil
             }
-            guard mayContinue(fetch, with: batches, from: leader) else {
+            guard mayServePastPurge(fetch, with: batches, from: leader) else {
                 response.content = .purged
                 return response
             }
             response.hasMore = batches.end < log.logEndOffset
             response.content = .batches(batches.bytes)
-            try checkRepeated(fetch, batches.bytes, by: leader)
+            try verifyResentBatches(fetch, batches.bytes, by: leader)
             shard.replicationCounts.sentBytes += batches.bytes.readableBytes
         } catch {
             storageFailed(error, readingAt: fetch.position)
@@ -133,7 +133,7 @@ extension Replica {
     }
 
     /// P24: a follower passes a purged tombstone or marker only if its log cannot hold the records that it deleted.
-    private func mayContinue(
+    private func mayServePastPurge(
         _ fetch: FollowerFetch, with batches: ReadBatches, from leader: LeadingReplica
     ) -> Bool {
         // A repair probe has no high watermark, and its sender appends nothing before it has fetched again.
@@ -153,7 +153,7 @@ extension Replica {
     }
 
     /// Checks the CRCs of batches that are resent to a follower, because it may have rejected them as corrupt.
-    private func checkRepeated(
+    private func verifyResentBatches(
         _ fetch: FollowerFetch, _ bytes: ByteBuffer, by leader: LeadingReplica
     ) throws(LogError) {
         guard bytes.readableBytes > 0 else { return }
@@ -208,8 +208,8 @@ extension Replica {
         guard let opened = inService else { return }
         let read = FollowerRead(
             follower: follower, position: fetch.position, disk: opened.disk,
-            isCopy: leader.core.isCopying(follower))
-        guard shard.begin(read) else {
+            isThrottled: leader.core.isCopying(follower))
+        guard shard.acquireReadSlot(read) else {
             if let waiting = leader.follower(follower) { shard.awaitSlot(of: read, for: waiting) }
             return
         }
@@ -229,7 +229,7 @@ extension Replica {
     func discardRead(for follower: NodeID, of leader: LeadingReplica) {
         guard let read = leader.followerReads.removeValue(forKey: follower) else { return }
         read.suspended?.cancel()
-        shard.end(read)
+        shard.releaseReadSlot(read)
     }
 }
 
@@ -239,7 +239,7 @@ final class FollowerRead: @unchecked Sendable {
     let position: Offset
     let disk: ReplicaDisk
     /// Whether the read is for a replica that is being added.
-    let isCopy: Bool
+    let isThrottled: Bool
     var suspended: SuspendedRead<ReadBatches>?
 
     static let maxBytes = 4 << 20
@@ -247,10 +247,10 @@ final class FollowerRead: @unchecked Sendable {
     static let limit = 2
     static let retention = TimeAmount.seconds(10)
 
-    init(follower: NodeID, position: Offset, disk: ReplicaDisk, isCopy: Bool) {
+    init(follower: NodeID, position: Offset, disk: ReplicaDisk, isThrottled: Bool) {
         self.follower = follower
         self.position = position
         self.disk = disk
-        self.isCopy = isCopy
+        self.isThrottled = isThrottled
     }
 }

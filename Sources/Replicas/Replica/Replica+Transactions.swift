@@ -193,7 +193,7 @@ extension Replica {
 
     private func append(_ marker: Marker, to log: Log, of leader: LeadingReplica) throws(Failure) {
         let producer = marker.decision.producer
-        // T8: a marker ends only the transaction that it was sent for, which the gate knows by number.
+        // T8: a marker ends only the transaction that it was sent for, which the verification cache identifies by number.
         guard
             leader.verificationQueue.cache.end(
                 producerID: producer.id, in: marker.participant, number: marker.number)

@@ -68,7 +68,7 @@ extension Replica {
             // Waiters for truncated offsets would otherwise wait forever.
             flusher.releaseWaiters()
         }
-        manager.opened(self, .success((.healthy(opened), highWatermark)))
+        manager.returnLog(self, .success((.healthy(opened), highWatermark)))
         if case .failure(let error) = result { followingFailed(error) }
         // That may have taken the log out of service again.
         guard settings.flushPolicy == .commit, follower != nil, let log = self.log,

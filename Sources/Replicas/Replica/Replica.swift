@@ -145,7 +145,7 @@ package final class Replica: @unchecked Sendable {
         savedHighWatermark = max(min(highWatermark, log.logEndOffset), log.logStartOffset)
         if wasOffline {
             environment.logger.info("replica online again", metadata: ["partition": "\(name)"])
-            environment.reports.report(id, .online)
+            environment.reporter.report(id, .online)
         } else {
             reportStateIfChanged()
         }
@@ -162,7 +162,7 @@ package final class Replica: @unchecked Sendable {
         case unavailable
     }
 
-    /// Lends the log to a storage thread, which returns it, or a copy, through `ReplicaManager.opened`.
+    /// Lends the log to a storage thread, which returns it, or a copy, through `ReplicaManager.returnLog`.
     ///
     /// The replica keeps its role. New writes and fetches get retriable errors, and waiting ones keep waiting.
     func pause() -> Pause {
@@ -217,7 +217,7 @@ package final class Replica: @unchecked Sendable {
 
     private func reportOutage() {
         guard let outage else { return }
-        environment.reports.report(id, outage.isCorrupt ? .corrupt : .offline)
+        environment.reporter.report(id, outage.isCorrupt ? .corrupt : .offline)
     }
 
     /// Ends all service, and returns what the caller must close or delete.

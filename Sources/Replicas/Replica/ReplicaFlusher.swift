@@ -14,7 +14,7 @@ struct ReplicaFlusher: ReplicaComponent {
         fileprivate var isFlushing = false
         /// Whether a flush was requested while another one was running, and has not started yet.
         fileprivate var needsAnotherFlush = false
-        fileprivate var hasConfirmedUnsynced = false
+        fileprivate var hasAcknowledgedUnsynced = false
         fileprivate var waiters: [(end: Offset, body: () -> Void)] = []
         /// When the last flush started, from which `flush.policy=interval` counts.
         fileprivate var intervalStart = MonotonicTime.zero
@@ -32,7 +32,7 @@ struct ReplicaFlusher: ReplicaComponent {
     let replica: Replica
 
     /// Whether `flush.policy` has ever let this replica confirm records before they were durable.
-    var hasConfirmedUnsynced: Bool { replica.flushState.hasConfirmedUnsynced }
+    var hasAcknowledgedUnsynced: Bool { replica.flushState.hasAcknowledgedUnsynced }
 
     func logOpened(_ log: Log) {
         replica.flushState.intervalStart = shard.now
@@ -44,7 +44,7 @@ struct ReplicaFlusher: ReplicaComponent {
         if settings.flushPolicy == .interval, replica.settings.flushPolicy != .interval {
             replica.flushState.intervalStart = shard.now
         }
-        if settings.flushPolicy != .commit { replica.flushState.hasConfirmedUnsynced = true }
+        if settings.flushPolicy != .commit { replica.flushState.hasAcknowledgedUnsynced = true }
     }
 
     // MARK: Requesting flushes

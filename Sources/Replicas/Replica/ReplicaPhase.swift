@@ -64,7 +64,7 @@ struct ReplicaOutage {
         /// A storage thread is reopening, verifying or truncating the log.
         case onStorageThread(Corruption)
         /// The log is valid only below some offset; `probe` is the fetch that must succeed before it is truncated.
-        case corrupt(CorruptLog, isKnown: Bool, probe: RepairProbe?)
+        case corrupt(CorruptLog, isAcknowledged: Bool, probe: RepairProbe?)
     }
 
     /// The reason that is reported to the controller and to clients.
@@ -75,7 +75,7 @@ struct ReplicaOutage {
         switch location {
         case .held(_, let corruption), .unopened(let corruption), .onStorageThread(let corruption):
             corruption
-        case .corrupt(_, let isKnown, _): isKnown ? .known : .found
+        case .corrupt(_, let isAcknowledged, _): isAcknowledged ? .known : .found
         }
     }
 
@@ -92,8 +92,8 @@ struct ReplicaOutage {
         case .held(let opened, .found): location = .held(opened, .known)
         case .unopened(.found): location = .unopened(.known)
         case .onStorageThread(.found): location = .onStorageThread(.known)
-        case .corrupt(let corrupt, isKnown: false, probe: let probe):
-            location = .corrupt(corrupt, isKnown: true, probe: probe)
+        case .corrupt(let corrupt, isAcknowledged: false, probe: let probe):
+            location = .corrupt(corrupt, isAcknowledged: true, probe: probe)
         case .held, .unopened, .onStorageThread, .corrupt: break
         }
     }

@@ -52,7 +52,7 @@ package struct ReplicaSettings: Equatable, Sendable {
         log.zeroFillThreshold = topic.flushPolicy == .commit ? 64 << 10 : nil
         self.log = log
         minInSyncReplicas = image.minInSyncReplicas(
-            topic: name, replicas: state.settledReplicas.count)
+            topic: name, replicas: state.originalReplicas.count)
         flushPolicy = topic.flushPolicy
         flushInterval = topic.flushInterval
         flushMessages = topic.flushMessages
@@ -107,7 +107,7 @@ struct TopicSettings {
         of id: TopicPartition, _ state: PartitionState, in image: MetadataImage,
         node: NodeConfiguration, unless last: TopicSettings?
     ) {
-        let replicas = state.settledReplicas.count
+        let replicas = state.originalReplicas.count
         if let last, last.id == id.topic, last.replicas == replicas {
             self = last
             return

@@ -23,7 +23,7 @@ struct ReplicaTimer: ReplicaComponent {
     func arm() {
         guard !replica.timerState.isArmed, !replica.isClosed, hasDeadline else { return }
         replica.timerState.isArmed = true
-        shard.tick(replica)
+        shard.scheduleTick(replica)
     }
 
     /// Does the work that is due, and requests the next tick if a deadline is before `horizon`.
@@ -96,7 +96,7 @@ struct ReplicaTimer: ReplicaComponent {
     private func reportCandidacy(now: MonotonicTime) {
         guard isCandidate, now >= replica.timerState.nextCandidacyReport, let log else { return }
         replica.timerState.nextCandidacyReport = now + Self.candidacyInterval
-        environment.reports.report(
+        environment.reporter.report(
             replica.id, .online,
             logEnd: LogEnd(epoch: log.epoch(before: log.logEndOffset), offset: log.logEndOffset))
     }

@@ -37,7 +37,7 @@ package struct ReplicaTraffic: ReplicaComponent {
 
     private func startMeter() {
         replica.trafficState.meter = TrafficMeter(
-            now: shard.now, topic: shard.traffics.traffic(of: replica.topic))
+            now: shard.now, topic: shard.topicTraffic.traffic(of: replica.topic))
     }
 
     /// Returns the load, averaged over at least `gap`, if it has changed noticeably or, with `isComplete`, is not zero.

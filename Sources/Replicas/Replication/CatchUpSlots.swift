@@ -23,7 +23,7 @@ struct CatchUpSlots {
     /// The slot holders, with the send time of the in-flight fetch, or `distantFuture` if there is none.
     private var holders: [TopicPartition: MonotonicTime] = [:]
     /// Each slot holder's progress at the start of its current period.
-    private var periods: [TopicPartition: (start: MonotonicTime, place: CatchUpProgress)] = [:]
+    private var periods: [TopicPartition: (start: MonotonicTime, progress: CatchUpProgress)] = [:]
     /// The replicas that lost their slot at the end of a period, and queue last.
     private var outpaced: Set<TopicPartition> = []
     /// The caught-up replicas, with the time at which each last had the whole log.
@@ -121,6 +121,7 @@ struct CatchUpSlots {
         }
         guard period.start + Self.period < now else { return false }
         periods[replica] = (now, position)
-        return position.offset <= period.place.offset || position.isOutpaced(since: period.place)
+        return position.offset <= period.progress.offset
+            || position.isOutpaced(since: period.progress)
     }
 }

@@ -11,7 +11,7 @@ final class FollowerAppendBatch: @unchecked Sendable {
     private let connection: any LeaderConnection
     private var deliveries: [FollowerDelivery]
     /// The replicas that have become durable in this turn of the event loop.
-    private var settled: [Replica] = []
+    private var durableReplicas: [Replica] = []
 
     init(
         fetcher: ReplicaFetcher, connection: any LeaderConnection, deliveries: [FollowerDelivery]
@@ -22,20 +22,20 @@ final class FollowerAppendBatch: @unchecked Sendable {
     }
 
     func run() {
-        var moved: [(TopicPartition, PartitionFollower.Position)] = []
+        var positions: [(TopicPartition, PartitionFollower.Position)] = []
         var failed: [(id: TopicPartition, fetchID: UInt64, isFull: Bool)] = []
         var unsynced: [Replica] = []
         var size = 0
         for delivery in deliveries {
             let replica = delivery.replica
-            if delivery.isCounted { size += delivery.content.byteCount }
+            if delivery.holdsFlowControlWindow { size += delivery.content.byteCount }
             switch replica.receive(delivery) {
-            case .moved(let position, let isUnsynced):
+            case .applied(let position, let isUnsynced):
                 if isUnsynced { unsynced.append(replica) }
                 // The leader commits only durable records, so the next fetch waits for the flush and reports it, unless
                 // the leader has more records already. After an empty response the last fetch is still pending.
                 if isUnsynced ? delivery.hasMore : !delivery.content.isEmpty {
-                    moved.append((replica.id, position))
+                    positions.append((replica.id, position))
                 }
             case .failed, .ignored:
                 failed.append((replica.id, delivery.fetchID, isFull: false))
@@ -46,28 +46,31 @@ final class FollowerAppendBatch: @unchecked Sendable {
         // The records may be slices of a large buffer.
         deliveries = []
         // Small appends have nothing to report until they are flushed.
-        if size > 0 || !moved.isEmpty || !failed.isEmpty {
-            fetcher.eventLoop.runNow { [fetcher, connection, size, moved, failed] in
+        if size > 0 || !positions.isEmpty || !failed.isEmpty {
+            fetcher.eventLoop.executeInlineOrEnqueue {
+                [fetcher, connection, size, positions, failed] in
                 connection.consumed(size)
-                fetcher.settled(moved)
+                fetcher.appendsCompleted(positions)
                 for (id, fetchID, isFull) in failed {
                     fetcher.failed(id, fetchID: fetchID, isFull: isFull)
                 }
             }
         }
-        for replica in unsynced { replica.afterFlushAndStartMove { self.settled(replica) } }
+        for replica in unsynced {
+            replica.whenFlushedAndLogStartAdvanced { self.replicaBecameDurable(replica) }
+        }
     }
 
-    private func settled(_ replica: Replica) {
-        settled.append(replica)
-        guard settled.count == 1 else { return }
+    private func replicaBecameDurable(_ replica: Replica) {
+        durableReplicas.append(replica)
+        guard durableReplicas.count == 1 else { return }
         replica.eventLoop.assumeIsolated().execute {
-            let moved = self.settled.compactMap { replica in
+            let positions = self.durableReplicas.compactMap { replica in
                 replica.follower.map { (replica.id, $0.position) }
             }
-            self.settled = []
+            self.durableReplicas = []
             let fetcher = self.fetcher
-            fetcher.eventLoop.runNow { fetcher.settled(moved) }
+            fetcher.eventLoop.executeInlineOrEnqueue { fetcher.appendsCompleted(positions) }
         }
     }
 }

@@ -7,7 +7,7 @@ import Replication
 /// The part of a `FollowerStream` that serves the partitions of one event loop.
 ///
 /// A partition is checked only when the follower fetches or the partition changes, and the responses of one turn of the
-/// loop are sent together. Replicas that are being added get the remaining capacity; see `serveCopies`.
+/// loop are sent together. Replicas that are being added get the remaining capacity; see `serveThrottled`.
 package final class FollowerFeed: @unchecked Sendable {
     // Sendable: created on the stream's event loop, and then used on the shard's only.
 
@@ -29,14 +29,14 @@ package final class FollowerFeed: @unchecked Sendable {
     /// The number of small responses since the last large one.
     private var smallSinceLarge = 0
     /// The partitions where only the high watermark or the log start offset has moved.
-    private var delayed: [FollowedPartition] = []
-    private var isCollecting = false
+    private var pendingHighWatermarkUpdates: [FollowedPartition] = []
+    private var isSendScheduled = false
     /// The partitions whose replica on the follower is being added, and so is throttled.
-    private var copies = Deque<FollowedPartition>()
+    private var throttled = Deque<FollowedPartition>()
     /// The throttle's grant for the next response to one of them.
-    private var copyReservation: ReplicationThrottle.Reservation?
-    private var copiedAt = MonotonicTime.zero
-    private var isCopyingLater = false
+    private var throttleReservation: ReplicationThrottle.Reservation?
+    private var lastThrottledResponseAt = MonotonicTime.zero
+    private var isThrottleTimerScheduled = false
     /// The bytes of responses that the connection may not have sent yet.
     private(set) var unsentBytes = 0
     private var maxBytes = 0
@@ -54,7 +54,7 @@ package final class FollowerFeed: @unchecked Sendable {
     /// The connection's event loop reports sent bytes in steps of this size, and not after each message.
     static let creditStep = 256 << 10
     /// A throttled replica is served after this long even if other partitions always have data.
-    private static let maxCopyDelay = Duration.milliseconds(250)
+    private static let maxThrottledDelay = Duration.milliseconds(250)
     /// The approximate size of a response without its records.
     private static let responseOverheadBytes = 96
 
@@ -77,24 +77,24 @@ package final class FollowerFeed: @unchecked Sendable {
             if let rejection = handle(update) { rejections.append(rejection) }
         }
         deliver(rejections)
-        collect()
+        sendReadyResponses()
     }
 
     /// - Returns: the response, if the update is a fetch that cannot be served.
     private func handle(_ update: Update) -> FollowerResponse? {
         let replica = update.replica
-        let known = replica.leader?.follower(stream.follower).flatMap {
+        let existing = replica.leader?.follower(stream.follower).flatMap {
             $0.feed === self ? $0 : nil
         }
         guard !update.isLeaving else {
-            if let known { replica.leader?.remove(known) }
+            if let existing { replica.leader?.remove(existing) }
             return nil
         }
         // A follower repeats a fetch id until the response arrives; do not respond twice.
-        let isFetch = known.map { $0.isFetchPending || $0.fetchID != update.fetchID } ?? true
+        let isFetch = existing.map { $0.isFetchPending || $0.fetchID != update.fetchID } ?? true
         if var rejection = replica.followerFetched(update.fetch) {
             guard isFetch else { return nil }
-            known?.isFetchPending = false
+            existing?.isFetchPending = false
             rejection.fetchID = update.fetchID
             return rejection
         }
@@ -105,8 +105,8 @@ package final class FollowerFeed: @unchecked Sendable {
             rejection.fetchID = update.fetchID
             return rejection
         }
-        let partition = known ?? FollowedPartition(replica, feed: self, fetch: update.fetch)
-        if known == nil { leader.add(partition) }
+        let partition = existing ?? FollowedPartition(replica, feed: self, fetch: update.fetch)
+        if existing == nil { leader.add(partition) }
         let sentHighWatermark = partition.fetch.highWatermark
         partition.fetch = update.fetch
         if partition.fetchID == update.fetchID {
@@ -125,16 +125,16 @@ package final class FollowerFeed: @unchecked Sendable {
     fileprivate func markReady(_ partition: FollowedPartition) {
         guard !isClosed, partition.isFetchPending, partition.queue != .ready else { return }
         let isCopying = partition.replica.leader?.core.isCopying(stream.follower) ?? false
-        guard !isCopying || partition.queue != .copies else { return }
-        partition.queue = isCopying ? .copies : .ready
+        guard !isCopying || partition.queue != .throttled else { return }
+        partition.queue = isCopying ? .throttled : .ready
         if isCopying {
-            copies.append(partition)
+            throttled.append(partition)
         } else if partition.sentBytes > Self.largeBytes {
             readyLarge.append(partition)
         } else {
             ready.append(partition)
         }
-        collectSoon()
+        scheduleSend()
     }
 
     private var hasReady: Bool { !ready.isEmpty || !readyLarge.isEmpty }
@@ -151,35 +151,37 @@ package final class FollowerFeed: @unchecked Sendable {
     }
 
     fileprivate func highWatermarkMoved(_ partition: FollowedPartition) {
-        guard !isClosed, partition.isFetchPending, !partition.isDelayed else { return }
-        partition.isDelayed = true
-        delayed.append(partition)
-        if delayed.count == 1 { awaitRecords() }
+        guard !isClosed, partition.isFetchPending, !partition.hasPendingHighWatermarkUpdate else {
+            return
+        }
+        partition.hasPendingHighWatermarkUpdate = true
+        pendingHighWatermarkUpdates.append(partition)
+        if pendingHighWatermarkUpdates.count == 1 { scheduleHighWatermarkUpdates() }
     }
 
-    private func awaitRecords() {
+    private func scheduleHighWatermarkUpdates() {
         eventLoop.scheduleTask(in: .nanoseconds(Self.highWatermarkDelay.nanoseconds)) {
-            self.sendDelayed()
+            self.sendHighWatermarkUpdates()
         }
     }
 
-    private func sendDelayed() {
+    private func sendHighWatermarkUpdates() {
         let limit = shard.now - Self.highWatermarkDelay
         // If records were sent recently, more are likely to follow and carry the high watermark.
-        let due = delayed.filter { $0.sentAt <= limit }
-        delayed.removeAll { $0.sentAt <= limit }
-        if !delayed.isEmpty { awaitRecords() }
+        let due = pendingHighWatermarkUpdates.filter { $0.sentAt <= limit }
+        pendingHighWatermarkUpdates.removeAll { $0.sentAt <= limit }
+        if !pendingHighWatermarkUpdates.isEmpty { scheduleHighWatermarkUpdates() }
         for partition in due { partition.markReady() }
-        collect()
-        for partition in due { partition.isDelayed = false }
+        sendReadyResponses()
+        for partition in due { partition.hasPendingHighWatermarkUpdate = false }
     }
 
-    private func collectSoon() {
-        guard !isCollecting else { return }
-        isCollecting = true
+    private func scheduleSend() {
+        guard !isSendScheduled else { return }
+        isSendScheduled = true
         eventLoop.execute {
-            self.isCollecting = false
-            self.collect()
+            self.isSendScheduled = false
+            self.sendReadyResponses()
         }
     }
 
@@ -187,11 +189,11 @@ package final class FollowerFeed: @unchecked Sendable {
     func sent(_ bytes: Int) {
         eventLoop.preconditionInEventLoop()
         unsentBytes -= bytes
-        if hasReady || !copies.isEmpty { collectSoon() }
+        if hasReady || !throttled.isEmpty { scheduleSend() }
     }
 
-    private func collect() {
-        serveCopies()
+    private func sendReadyResponses() {
+        serveThrottled()
         var responses: [FollowerResponse] = []
         var bytes = 0
         while !isClosed, bytes < Self.messageBytes, unsentBytes + bytes < maxBytes,
@@ -208,61 +210,63 @@ package final class FollowerFeed: @unchecked Sendable {
             responses.append(response)
         }
         deliver(responses)
-        if hasReady, unsentBytes < maxBytes { collectSoon() }
-        serveCopies()
+        if hasReady, unsentBytes < maxBytes { scheduleSend() }
+        serveThrottled()
         shard.wakeFollowerReads()
     }
 
     /// Serves the replicas that are being added, one at a time and within the throttle, while the stream is nearly
     /// idle.
-    private func serveCopies() {
-        while !isClosed, let partition = copies.first {
+    private func serveThrottled() {
+        while !isClosed, let partition = throttled.first {
             // P22: a replica that writes now wait for has moved to the unthrottled queue.
-            guard partition.queue == .copies else {
-                copies.removeFirst()
+            guard partition.queue == .throttled else {
+                throttled.removeFirst()
                 continue
             }
             let now = shard.now
             let isFree = !hasReady && unsentBytes < 2 * Self.creditStep
-            guard unsentBytes < maxBytes, isFree || copiedAt + Self.maxCopyDelay < now else {
+            guard unsentBytes < maxBytes,
+                isFree || lastThrottledResponseAt + Self.maxThrottledDelay < now
+            else {
                 return
             }
-            let throttle = stream.copyThrottle
-            let reservation = copyReservation ?? throttle.reserve(now: now)
-            copyReservation = reservation
-            let pause = throttle.wait(for: reservation, now: now)
-            guard pause == .zero else { return serveCopies(in: pause) }
-            copies.removeFirst()
+            let throttle = stream.throttle
+            let reservation = throttleReservation ?? throttle.reserve(now: now)
+            throttleReservation = reservation
+            let delay = throttle.wait(for: reservation, now: now)
+            guard delay == .zero else { return serveThrottled(in: delay) }
+            throttled.removeFirst()
             partition.queue = nil
             guard let response = response(for: partition, maxBytes: reservation.bytes) else {
-                endCopyReservation(copied: 0)
+                settleThrottleReservation(copied: 0)
                 continue
             }
             let progress = partition.replica.leader.map {
                 CatchUpProgress(offset: response.fetchOffset, end: $0.core.logEndOffset)
             }
-            endCopyReservation(
+            settleThrottleReservation(
                 copied: response.content.byteCount,
-                isOutpaced: progress?.isOutpaced(since: partition.copyProgress) ?? false)
-            partition.copyProgress = progress
-            copiedAt = now
+                isOutpaced: progress?.isOutpaced(since: partition.catchUpProgress) ?? false)
+            partition.catchUpProgress = progress
+            lastThrottledResponseAt = now
             deliver([response])
         }
     }
 
-    private func endCopyReservation(copied bytes: Int, isOutpaced: Bool = false) {
-        guard let reservation = copyReservation else { return }
-        copyReservation = nil
-        stream.copyThrottle.settle(reservation, copied: bytes, isOutpaced: isOutpaced)
+    private func settleThrottleReservation(copied bytes: Int, isOutpaced: Bool = false) {
+        guard let reservation = throttleReservation else { return }
+        throttleReservation = nil
+        stream.throttle.settle(reservation, copied: bytes, isOutpaced: isOutpaced)
     }
 
-    private func serveCopies(in pause: Duration) {
-        guard !isCopyingLater else { return }
-        isCopyingLater = true
-        let pause = min(pause, Self.maxCopyDelay)
-        eventLoop.scheduleTask(in: .nanoseconds(pause.nanoseconds)) {
-            self.isCopyingLater = false
-            self.serveCopies()
+    private func serveThrottled(in delay: Duration) {
+        guard !isThrottleTimerScheduled else { return }
+        isThrottleTimerScheduled = true
+        let delay = min(delay, Self.maxThrottledDelay)
+        eventLoop.scheduleTask(in: .nanoseconds(delay.nanoseconds)) {
+            self.isThrottleTimerScheduled = false
+            self.serveThrottled()
         }
     }
 
@@ -271,7 +275,7 @@ package final class FollowerFeed: @unchecked Sendable {
             var response = partition.replica.response(for: partition, maxBytes: maxBytes)
         else { return nil }
         if response.content.isEmpty {
-            guard partition.isDelayed else {
+            guard partition.hasPendingHighWatermarkUpdate else {
                 highWatermarkMoved(partition)
                 return nil
             }
@@ -289,17 +293,19 @@ package final class FollowerFeed: @unchecked Sendable {
         guard !responses.isEmpty else { return }
         let size = responses.reduce(0) { $0 + $1.content.byteCount + Self.responseOverheadBytes }
         unsentBytes += size
-        stream.eventLoop.runNow { self.stream.deliver(responses, size: size, from: self.shard) }
+        stream.eventLoop.executeInlineOrEnqueue {
+            self.stream.deliver(responses, size: size, from: self.shard)
+        }
     }
 
     func end() {
         eventLoop.preconditionInEventLoop()
         isClosed = true
-        endCopyReservation(copied: 0)
+        settleThrottleReservation(copied: 0)
         ready = []
         readyLarge = []
-        copies = []
-        delayed = []
+        throttled = []
+        pendingHighWatermarkUpdates = []
         shard.endWaiting(for: self)
     }
 }
@@ -313,7 +319,7 @@ package final class FollowedPartition {
         /// `ready` or `readyLarge`.
         case ready
         /// The throttled queue; its entry is skipped if the partition has moved to `ready` since.
-        case copies
+        case throttled
     }
 
     let replica: Replica
@@ -326,11 +332,11 @@ package final class FollowedPartition {
     var isAwaitingRead = false
     fileprivate var queue: Queue?
     /// Whether a high watermark update is being delayed, or is due now, which is independent of `queue`.
-    fileprivate var isDelayed = false
+    fileprivate var hasPendingHighWatermarkUpdate = false
     /// The time and the size of the last response with records.
     fileprivate var sentAt = MonotonicTime.zero
     fileprivate var sentBytes = 0
-    fileprivate var copyProgress: CatchUpProgress?
+    fileprivate var catchUpProgress: CatchUpProgress?
 
     init(_ replica: Replica, feed: FollowerFeed, fetch: FollowerFetch) {
         self.replica = replica

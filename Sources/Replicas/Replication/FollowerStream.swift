@@ -31,7 +31,7 @@ package final class FollowerStream: @unchecked Sendable {
     private let hasSuccessor = Atomic<Bool>(false)
     // These two are atomic because leaders on all event loops read them.
     private let lastContactNanoseconds: Atomic<Int64>
-    private let served = Atomic<Int64>(0)
+    private let servedBytesPerSecond = Atomic<Int64>(0)
 
     /// - Parameter onEnd: called once.
     init(
@@ -49,7 +49,7 @@ package final class FollowerStream: @unchecked Sendable {
     }
 
     /// The replication throttle for replicas that copy from this broker.
-    var copyThrottle: ReplicationThrottle { replicas.environment.throttles.leader }
+    var throttle: ReplicationThrottle { replicas.environment.throttles.leader }
 
     /// When the follower last confirmed that it is alive and that its reported positions are current.
     var lastContact: MonotonicTime {
@@ -57,7 +57,7 @@ package final class FollowerStream: @unchecked Sendable {
     }
 
     /// The record bytes per second that clients read from the follower.
-    package var servedBytes: Int64 { served.load(ordering: .relaxed) }
+    package var servedBytes: Int64 { servedBytesPerSecond.load(ordering: .relaxed) }
 
     /// Whether the follower has opened a newer stream, so that this one's updates are ignored.
     var isSuperseded: Bool { hasSuccessor.load(ordering: .acquiring) }
@@ -65,7 +65,7 @@ package final class FollowerStream: @unchecked Sendable {
     /// Ends the stream from any thread; call it before handling the newer stream's first message.
     func supersede() {
         hasSuccessor.store(true, ordering: .releasing)
-        eventLoop.runNow { self.end() }
+        eventLoop.executeInlineOrEnqueue { self.end() }
     }
 
     /// Handles the follower's updates; a request without any is a heartbeat.
@@ -73,7 +73,7 @@ package final class FollowerStream: @unchecked Sendable {
         eventLoop.preconditionInEventLoop()
         guard !isClosed else { return }
         lastContactNanoseconds.store(SystemClock.now.nanoseconds, ordering: .relaxed)
-        served.store(request.servedBytes, ordering: .relaxed)
+        servedBytesPerSecond.store(request.servedBytes, ordering: .relaxed)
         var byShard: [ObjectIdentifier: [FollowerFeed.Update]] = [:]
         var unknown: [FollowerResponse] = []
         for update in request.updates {
@@ -105,7 +105,7 @@ package final class FollowerStream: @unchecked Sendable {
         for (shard, (feed, _)) in feeds {
             let updates = byShard[shard] ?? []
             guard !updates.isEmpty || feeds.count > count else { continue }
-            feed.eventLoop.runNow { feed.handle(updates, maxBytes: maxBytes) }
+            feed.eventLoop.executeInlineOrEnqueue { feed.handle(updates, maxBytes: maxBytes) }
         }
     }
 
@@ -123,7 +123,7 @@ package final class FollowerStream: @unchecked Sendable {
         eventLoop.preconditionInEventLoop()
         for (shard, entry) in feeds where entry.sentBytes >= FollowerFeed.creditStep {
             feeds[shard]?.sentBytes = 0
-            entry.feed.eventLoop.runNow { entry.feed.sent(entry.sentBytes) }
+            entry.feed.eventLoop.executeInlineOrEnqueue { entry.feed.sent(entry.sentBytes) }
         }
     }
 
@@ -131,7 +131,7 @@ package final class FollowerStream: @unchecked Sendable {
         eventLoop.preconditionInEventLoop()
         guard !isClosed else { return }
         isClosed = true
-        for (feed, _) in feeds.values { feed.eventLoop.runNow { feed.end() } }
+        for (feed, _) in feeds.values { feed.eventLoop.executeInlineOrEnqueue { feed.end() } }
         feeds = [:]
         onEnd(self)
         connection.end(because: reason)

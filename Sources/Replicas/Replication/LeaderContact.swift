@@ -8,7 +8,7 @@ import Synchronization
 final class LeaderContact: Sendable {
     private struct State {
         /// The number of the latest connection; events of older ones are ignored.
-        var connections = 0
+        var lastConnectionNumber = 0
         var lostAt: MonotonicTime?
     }
 
@@ -23,8 +23,8 @@ final class LeaderContact: Sendable {
     func observing(_ connect: @escaping ConnectToLeader) -> ConnectToLeader {
         { host, port, eventLoop, onEvent in
             let number = self.state.withLock { state in
-                state.connections += 1
-                return state.connections
+                state.lastConnectionNumber += 1
+                return state.lastConnectionNumber
             }
             return connect(host, port, eventLoop) { event in
                 self.record(event, on: number)
@@ -35,7 +35,7 @@ final class LeaderContact: Sendable {
 
     private func record(_ event: LeaderEvent, on number: Int) {
         state.withLock { state in
-            guard number == state.connections else { return }
+            guard number == state.lastConnectionNumber else { return }
             switch event {
             case .responses: state.lostAt = nil
             case .lost: state.lostAt = state.lostAt ?? SystemClock.now

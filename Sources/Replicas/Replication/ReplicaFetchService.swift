@@ -29,9 +29,11 @@ package final class ReplicaFetchService: Sendable {
         }
         let stream = FollowerStream(
             of: request.follower, brokerEpoch: request.brokerEpoch, from: replicas,
-            over: connection, on: eventLoop, onEnd: { self.ended($0) })
+            over: connection, on: eventLoop, onEnd: { self.streamEnded($0) })
         supersede(by: stream)
-        open.add(stream) { reason in eventLoop.runNow { stream.end(because: reason) } }
+        open.add(stream) { reason in
+            eventLoop.executeInlineOrEnqueue { stream.end(because: reason) }
+        }
         stream.handle(request)
         return stream
     }
@@ -48,7 +50,7 @@ package final class ReplicaFetchService: Sendable {
         old?.supersede()
     }
 
-    private func ended(_ stream: FollowerStream) {
+    private func streamEnded(_ stream: FollowerStream) {
         open.remove(stream)
         streams.withLock { streams in
             if streams[stream.follower] === stream { streams[stream.follower] = nil }

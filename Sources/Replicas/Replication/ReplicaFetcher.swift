@@ -57,30 +57,30 @@ final class ReplicaFetcher: @unchecked Sendable {
     private let connect: ConnectToLeader
     private var address: (host: String, port: Int)?
     private var connectionState = ConnectionState.none
-    private var connections: UInt64 = 0
+    private var lastConnectionNumber: UInt64 = 0
     /// The number of consecutive connections that were lost without a response.
     private var lostConnections = 0
-    private var followed: [TopicPartition: PartitionFetchState] = [:]
+    private var fetchStates: [TopicPartition: PartitionFetchState] = [:]
     private var lastFetchID: UInt64 = 0
     /// The partitions to report to the leader at the end of this turn of the event loop.
     private var changedPartitions: Set<TopicPartition> = []
     private var isSendScheduled = false
     private var heartbeat: RepeatedTask?
-    private let copies: ReplicationThrottle
-    private lazy var throttledFetches = ThrottledFetchScheduler(copies, on: eventLoop) {
+    private let throttle: ReplicationThrottle
+    private lazy var throttledFetches = ThrottledFetchScheduler(throttle, on: eventLoop) {
         [weak self] in
         self?.fetch($0)
     }
 
     init(
-        leader: NodeID, eventLoop: any EventLoop, options: Options, copies: ReplicationThrottle,
+        leader: NodeID, eventLoop: any EventLoop, options: Options, throttle: ReplicationThrottle,
         connect: @escaping ConnectToLeader,
         brokerEpoch: @escaping @Sendable () -> BrokerEpoch, logger: Logger
     ) {
         self.leader = leader
         self.eventLoop = eventLoop
         self.options = options
-        self.copies = copies
+        self.throttle = throttle
         self.connect = connect
         self.brokerEpoch = brokerEpoch
         self.logger = logger
@@ -112,7 +112,7 @@ final class ReplicaFetcher: @unchecked Sendable {
         if case .closed = connectionState { return }
         throttledFetches.remove(replica.id)
         if isCopying { throttledFetches.add(replica.id) }
-        followed[replica.id] = PartitionFetchState(replica: replica, position: position)
+        fetchStates[replica.id] = PartitionFetchState(replica: replica, position: position)
         report(replica.id, position)
         connectIfNeeded()
     }
@@ -120,7 +120,7 @@ final class ReplicaFetcher: @unchecked Sendable {
     /// Starts or stops throttling a replica.
     func update(_ id: TopicPartition, isCopying: Bool) {
         eventLoop.preconditionInEventLoop()
-        guard followed[id] != nil, throttledFetches.contains(id) != isCopying else { return }
+        guard fetchStates[id] != nil, throttledFetches.contains(id) != isCopying else { return }
         if isCopying {
             throttledFetches.add(id)
         } else if throttledFetches.remove(id) {
@@ -131,8 +131,8 @@ final class ReplicaFetcher: @unchecked Sendable {
     /// Stops fetching the partition, unless it is already followed in a newer epoch.
     func unfollow(_ id: TopicPartition, leaderEpoch: LeaderEpoch) {
         eventLoop.preconditionInEventLoop()
-        guard let entry = followed[id], entry.position.leaderEpoch <= leaderEpoch else { return }
-        followed[id] = nil
+        guard let entry = fetchStates[id], entry.position.leaderEpoch <= leaderEpoch else { return }
+        fetchStates[id] = nil
         throttledFetches.remove(id)
         scheduleUpdate(of: id)
     }
@@ -142,25 +142,25 @@ final class ReplicaFetcher: @unchecked Sendable {
         disconnect()
         throttledFetches.releaseAll()
         connectionState = .closed
-        followed = [:]
+        fetchStates = [:]
     }
 
     // MARK: The connection
 
     private func connectIfNeeded() {
-        guard case .none = connectionState, let address, !followed.isEmpty else { return }
-        connections += 1
-        let number = connections
+        guard case .none = connectionState, let address, !fetchStates.isEmpty else { return }
+        lastConnectionNumber += 1
+        let number = lastConnectionNumber
         let connection = connect(address.host, address.port, eventLoop) { [self] event in
             handle(event, on: number)
         }
         connectionState = .open(connection, number: number, brokerEpoch())
         // The leader keeps no state of earlier connections, and their responses never arrive.
-        for id in followed.keys {
-            followed[id]?.fetchID = 0
-            followed[id]?.isFetchPending = false
+        for id in fetchStates.keys {
+            fetchStates[id]?.fetchID = 0
+            fetchStates[id]?.isFetchPending = false
         }
-        for (id, entry) in followed { report(id, entry.position) }
+        for (id, entry) in fetchStates { report(id, entry.position) }
         startHeartbeat()
     }
 
@@ -179,7 +179,7 @@ final class ReplicaFetcher: @unchecked Sendable {
         heartbeat = nil
     }
 
-    private func lost(_ error: Failure) {
+    private func connectionLost(_ error: Failure) {
         if lostConnections == 0 {
             logger.warning(
                 "failed to fetch from the leader; retrying",
@@ -189,10 +189,10 @@ final class ReplicaFetcher: @unchecked Sendable {
         let first =
             error.isConnectionRefused
             ? max(options.backoff, Self.connectionRefusedBackoff) : options.backoff
-        let pause = Self.pause(first, after: lostConnections, limit: options.maxBackoff)
+        let delay = Self.backoff(first, after: lostConnections, limit: options.maxBackoff)
         lostConnections += 1
         connectionState = .lost(
-            eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(pause.nanoseconds)) {
+            eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(delay.nanoseconds)) {
                 self.connectionState = .none
                 self.connectIfNeeded()
             })
@@ -207,19 +207,19 @@ final class ReplicaFetcher: @unchecked Sendable {
     /// Shorter than any `replica.lag.time.max.ms`.
     private static let minHeartbeatInterval = Duration.milliseconds(50)
 
-    private static func pause(
+    private static func backoff(
         _ first: Duration, after failures: Int, limit: Duration
     ) -> Duration {
-        Backoff(initial: first, limit: limit).pause(after: failures + 1)
+        Backoff(initial: first, limit: limit).delay(after: failures + 1)
     }
 
     /// Starts the heartbeats, which confirm that this broker is alive and that its reported positions still hold.
     private func startHeartbeat() {
-        let pause = TimeAmount.nanoseconds(
+        let delay = TimeAmount.nanoseconds(
             max(options.maxWait / 2, Self.minHeartbeatInterval).nanoseconds)
-        heartbeat = eventLoop.scheduleRepeatedTask(initialDelay: pause, delay: pause) { _ in
+        heartbeat = eventLoop.scheduleRepeatedTask(initialDelay: delay, delay: delay) { _ in
             guard case .open(_, _, let epoch) = self.connectionState else { return }
-            guard epoch == self.brokerEpoch(), !self.followed.isEmpty else {
+            guard epoch == self.brokerEpoch(), !self.fetchStates.isEmpty else {
                 // With a new broker epoch, all positions must be reported again.
                 self.disconnect()
                 return self.connectIfNeeded()
@@ -232,15 +232,15 @@ final class ReplicaFetcher: @unchecked Sendable {
 
     /// Reports a replica's position, and fetches from there unless such a fetch is already pending.
     private func report(_ id: TopicPartition, _ position: PartitionFollower.Position) {
-        guard let entry = followed[id], entry.position.leaderEpoch == position.leaderEpoch else {
+        guard let entry = fetchStates[id], entry.position.leaderEpoch == position.leaderEpoch else {
             return
         }
         let hasMoved =
             entry.position.offset != position.offset
             || entry.position.lastFetchedEpoch != position.lastFetchedEpoch
-        followed[id]?.position = position
+        fetchStates[id]?.position = position
         guard !entry.isFetchPending || hasMoved else { return scheduleUpdate(of: id) }
-        followed[id]?.isFetchPending = false
+        fetchStates[id]?.isFetchPending = false
         guard throttledFetches.contains(id) else { return fetch(id) }
         // No write waits for the position of a throttled replica.
         throttledFetches.requestFetch(id, hasStarted: position.offset > position.logStartOffset)
@@ -248,10 +248,10 @@ final class ReplicaFetcher: @unchecked Sendable {
 
     private func fetch(_ id: TopicPartition) {
         // Without a connection, every partition fetches after the reconnect.
-        guard case .open = connectionState, followed[id] != nil else { return }
+        guard case .open = connectionState, fetchStates[id] != nil else { return }
         lastFetchID += 1
-        followed[id]?.fetchID = lastFetchID
-        followed[id]?.isFetchPending = true
+        fetchStates[id]?.fetchID = lastFetchID
+        fetchStates[id]?.isFetchPending = true
         scheduleUpdate(of: id)
     }
 
@@ -269,7 +269,7 @@ final class ReplicaFetcher: @unchecked Sendable {
     private func sendUpdates() {
         guard case .open(let connection, _, let epoch) = connectionState else { return }
         let updates = changedPartitions.compactMap { id -> FollowerUpdate? in
-            guard let entry = followed[id] else { return FollowerUpdate(leaving: id) }
+            guard let entry = fetchStates[id] else { return FollowerUpdate(leaving: id) }
             // The leader does not know a replica before its first fetch, and would take any update for one.
             guard entry.fetchID > 0 else { return nil }
             return FollowerUpdate(id: id, position: entry.position, fetchID: entry.fetchID)
@@ -283,7 +283,7 @@ final class ReplicaFetcher: @unchecked Sendable {
 
     /// The bytes per second that clients read from this broker, which all replicas count together.
     private var servedBytes: Int64 {
-        followed.values.first?.replica.environment.servedBytes.rate(now: SystemClock.now) ?? 0
+        fetchStates.values.first?.replica.environment.servedBytes.rate(now: SystemClock.now) ?? 0
     }
 
     // MARK: Responses
@@ -294,7 +294,7 @@ final class ReplicaFetcher: @unchecked Sendable {
         guard case .open(let connection, number, _) = connectionState else { return }
         switch event {
         case .lost(let error):
-            lost(error)
+            connectionLost(error)
         case .responses(let responses, let size):
             if lostConnections > 0 {
                 lostConnections = 0
@@ -308,14 +308,14 @@ final class ReplicaFetcher: @unchecked Sendable {
         _ responses: [FollowerResponse], size: Int, from connection: any LeaderConnection
     ) {
         var byShard: [ObjectIdentifier: [FollowerDelivery]] = [:]
-        var unread = size
+        var releasableBytes = size
         for response in responses {
             // P9: only the response to the latest fetch counts; the replica may have moved since an older one.
-            guard let entry = followed[response.id], entry.isFetchPending,
+            guard let entry = fetchStates[response.id], entry.isFetchPending,
                 entry.fetchID == response.fetchID
             else { continue }
             // A high watermark update alone leaves the fetch pending.
-            if !response.content.isEmpty { followed[response.id]?.isFetchPending = false }
+            if !response.content.isEmpty { fetchStates[response.id]?.isFetchPending = false }
             // A newer high watermark may come before records that are still being read.
             if case .batches(let bytes) = response.content,
                 bytes.readableBytes > 0 || entry.position.offset >= response.highWatermark
@@ -325,21 +325,22 @@ final class ReplicaFetcher: @unchecked Sendable {
                     at: CatchUpProgress(offset: entry.position.offset, end: response.highWatermark))
             }
             // Small responses release the window at once, which saves a hop between event loops.
-            let isCounted = response.content.byteCount > Self.windowThresholdBytes
-            if isCounted { unread -= response.content.byteCount }
+            let holdsFlowControlWindow = response.content.byteCount > Self.windowThresholdBytes
+            if holdsFlowControlWindow { releasableBytes -= response.content.byteCount }
             byShard[ObjectIdentifier(entry.replica.shard), default: []].append(
                 FollowerDelivery(
                     replica: entry.replica, fetchID: response.fetchID, requested: entry.position,
                     leaderEpoch: response.leaderEpoch, fetchOffset: response.fetchOffset,
                     highWatermark: response.highWatermark, logStartOffset: response.logStartOffset,
-                    hasMore: response.hasMore, content: response.content, isCounted: isCounted))
+                    hasMore: response.hasMore, content: response.content,
+                    holdsFlowControlWindow: holdsFlowControlWindow))
         }
-        connection.consumed(unread)
+        connection.consumed(releasableBytes)
         for deliveries in byShard.values {
             guard let eventLoop = deliveries.first?.replica.eventLoop else { continue }
             let batch = FollowerAppendBatch(
                 fetcher: self, connection: connection, deliveries: deliveries)
-            eventLoop.runNow { batch.run() }
+            eventLoop.executeInlineOrEnqueue { batch.run() }
         }
     }
 
@@ -347,29 +348,29 @@ final class ReplicaFetcher: @unchecked Sendable {
     func failed(_ id: TopicPartition, fetchID: UInt64, isFull: Bool) {
         eventLoop.preconditionInEventLoop()
         // Otherwise the replica has sent a newer fetch meanwhile.
-        guard let entry = followed[id], !entry.isFetchPending || entry.fetchID == fetchID else {
+        guard let entry = fetchStates[id], !entry.isFetchPending || entry.fetchID == fetchID else {
             return
         }
-        followed[id]?.isFetchPending = false
-        followed[id]?.failures += 1
+        fetchStates[id]?.isFetchPending = false
+        fetchStates[id]?.failures += 1
         throttledFetches.failed(id)
-        let pause =
+        let delay =
             isFull
             ? options.fullBackoff
-            : Self.pause(
+            : Self.backoff(
                 options.backoff, after: entry.failures, limit: options.maxPartitionBackoff)
-        eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(pause.nanoseconds)) {
-            guard let entry = self.followed[id], !entry.isFetchPending else { return }
+        eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(delay.nanoseconds)) {
+            guard let entry = self.fetchStates[id], !entry.isFetchPending else { return }
             self.report(id, entry.position)
         }
     }
 
     /// Reports the positions of replicas whose appends are as durable as the leader requires.
-    func settled(_ moved: [(TopicPartition, PartitionFollower.Position)]) {
+    func appendsCompleted(_ positions: [(TopicPartition, PartitionFollower.Position)]) {
         eventLoop.preconditionInEventLoop()
-        for (id, position) in moved {
-            guard let entry = followed[id] else { continue }
-            followed[id]?.failures = 0
+        for (id, position) in positions {
+            guard let entry = fetchStates[id] else { continue }
+            fetchStates[id]?.failures = 0
             // The leader knows which high watermark it has sent.
             var known = entry.position
             known.highWatermark = position.highWatermark
@@ -378,7 +379,7 @@ final class ReplicaFetcher: @unchecked Sendable {
     }
 
     /// Reports a position that has changed without a response, or asks the leader to resend its state.
-    func moved(_ id: TopicPartition, to position: PartitionFollower.Position) {
+    func reportPosition(_ id: TopicPartition, to position: PartitionFollower.Position) {
         eventLoop.preconditionInEventLoop()
         report(id, position)
     }

@@ -17,7 +17,7 @@ final class ReplicaFetchers: Sendable {
     }
 
     /// The replication throttle for replicas that are being added.
-    private let copies: ReplicationThrottle
+    private let throttle: ReplicationThrottle
     private let connect: ConnectToLeader
     private let eventLoops: [any EventLoop]
     private let brokerEpoch: @Sendable () -> BrokerEpoch
@@ -26,12 +26,12 @@ final class ReplicaFetchers: Sendable {
     private let state: Mutex<State>
 
     init(
-        eventLoops: [any EventLoop], options: ReplicaFetcher.Options, copies: ReplicationThrottle,
+        eventLoops: [any EventLoop], options: ReplicaFetcher.Options, throttle: ReplicationThrottle,
         connect: @escaping ConnectToLeader,
         brokerEpoch: @escaping @Sendable () -> BrokerEpoch, logger: Logger
     ) {
         self.eventLoops = eventLoops
-        self.copies = copies
+        self.throttle = throttle
         self.connect = connect
         state = Mutex(State(options: options))
         self.brokerEpoch = brokerEpoch
@@ -49,14 +49,14 @@ final class ReplicaFetchers: Sendable {
             let contact = LeaderContact(now: SystemClock.now)
             let fetcher = ReplicaFetcher(
                 leader: leader, eventLoop: eventLoops[state.fetchers.count % eventLoops.count],
-                options: state.options, copies: copies, connect: contact.observing(connect),
+                options: state.options, throttle: throttle, connect: contact.observing(connect),
                 brokerEpoch: brokerEpoch, logger: logger)
             state.fetchers[leader] = fetcher
             state.contacts[leader] = contact
             return (fetcher, true)
         }
         guard let fetcher else { return }
-        fetcher.eventLoop.runNow { [self] in
+        fetcher.eventLoop.executeInlineOrEnqueue { [self] in
             fetcher.follow(replica, position: position, isCopying: isCopying)
             // Read the address only now, so that it cannot overwrite a newer one from `update`.
             if isNew, let address = state.withLock({ $0.addresses[leader] }) {
@@ -67,20 +67,20 @@ final class ReplicaFetchers: Sendable {
 
     func unfollow(_ id: TopicPartition, leader: NodeID, leaderEpoch: LeaderEpoch) {
         guard let fetcher = state.withLock({ $0.fetchers[leader] }) else { return }
-        fetcher.eventLoop.runNow { fetcher.unfollow(id, leaderEpoch: leaderEpoch) }
+        fetcher.eventLoop.executeInlineOrEnqueue { fetcher.unfollow(id, leaderEpoch: leaderEpoch) }
     }
 
     /// Starts or stops throttling a replica.
     func update(_ id: TopicPartition, leader: NodeID, isCopying: Bool) {
         guard let fetcher = state.withLock({ $0.fetchers[leader] }) else { return }
-        fetcher.eventLoop.runNow { fetcher.update(id, isCopying: isCopying) }
+        fetcher.eventLoop.executeInlineOrEnqueue { fetcher.update(id, isCopying: isCopying) }
     }
 
-    func moved(
+    func reportPosition(
         _ id: TopicPartition, leader: NodeID, to position: PartitionFollower.Position
     ) {
         guard let fetcher = state.withLock({ $0.fetchers[leader] }) else { return }
-        fetcher.eventLoop.runNow { fetcher.moved(id, to: position) }
+        fetcher.eventLoop.executeInlineOrEnqueue { fetcher.reportPosition(id, to: position) }
     }
 
     /// Returns how long this broker has been disconnected from `leader`; zero while it is connected.
@@ -95,7 +95,7 @@ final class ReplicaFetchers: Sendable {
         }
         for (leader, fetcher) in fetchers {
             guard let address = addresses[leader] else { continue }
-            fetcher.eventLoop.runNow {
+            fetcher.eventLoop.executeInlineOrEnqueue {
                 fetcher.setAddress(host: address.host, port: address.port)
             }
         }
@@ -108,7 +108,9 @@ final class ReplicaFetchers: Sendable {
             return Array(state.fetchers.values)
         }
         for fetcher in fetchers {
-            fetcher.eventLoop.runNow { fetcher.update(maxWait: maxWait, maxBytes: maxBytes) }
+            fetcher.eventLoop.executeInlineOrEnqueue {
+                fetcher.update(maxWait: maxWait, maxBytes: maxBytes)
+            }
         }
     }
 
@@ -118,6 +120,6 @@ final class ReplicaFetchers: Sendable {
             defer { state.fetchers = [:] }
             return Array(state.fetchers.values)
         }
-        for fetcher in fetchers { fetcher.eventLoop.runNow { fetcher.close() } }
+        for fetcher in fetchers { fetcher.eventLoop.executeInlineOrEnqueue { fetcher.close() } }
     }
 }

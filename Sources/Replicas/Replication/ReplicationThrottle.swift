@@ -27,7 +27,7 @@ final class ReplicationThrottle: Sendable {
         /// How much of that is paid for; slightly more than all of it after an idle period.
         var paid = 0.0
         var time = MonotonicTime.zero
-        var count = Totals()
+        var totals = Totals()
 
         mutating func pay(until now: MonotonicTime) {
             let rate = Double(bytesPerSecond)
@@ -36,14 +36,14 @@ final class ReplicationThrottle: Sendable {
                 paid += Double((now - time).nanoseconds) / 1e9 * rate
                 time = now
             }
-            paid = min(paid, Double(reserved) + rate * ReplicationThrottle.credit)
+            paid = min(paid, Double(reserved) + rate * ReplicationThrottle.maxIdleCreditSeconds)
         }
     }
 
     /// The seconds of idle time that are credited, so that round trips do not lower the rate.
-    private static let credit = 0.1
+    private static let maxIdleCreditSeconds = 0.1
     /// Fetches without a reservation may exceed the rate, but delay the others by at most this many seconds.
-    private static let debt = 5.0
+    private static let maxDebtSeconds = 5.0
     private static let minBytes: Int64 = 64 << 10
     private static let maxBytes: Int64 = 512 << 10
 
@@ -55,7 +55,7 @@ final class ReplicationThrottle: Sendable {
         set { state.withLock { $0.bytesPerSecond = max(1, newValue) } }
     }
 
-    var count: Totals { state.withLock { $0.count } }
+    var totals: Totals { state.withLock { $0.totals } }
 
     func reserve(now: MonotonicTime) -> Reservation {
         state.withLock { state in
@@ -84,11 +84,12 @@ final class ReplicationThrottle: Sendable {
             if let reservation {
                 state.paid += Double(reservation.bytes - bytes)
             } else {
-                let floor = Double(state.reserved) - Double(state.bytesPerSecond) * Self.debt
+                let floor =
+                    Double(state.reserved) - Double(state.bytesPerSecond) * Self.maxDebtSeconds
                 state.paid = max(state.paid - Double(bytes), min(state.paid, floor))
             }
-            state.count.copied += Int64(bytes)
-            if isOutpaced { state.count.outpaced += Int64(bytes) }
+            state.totals.copied += Int64(bytes)
+            if isOutpaced { state.totals.outpaced += Int64(bytes) }
         }
     }
 }

@@ -12,7 +12,7 @@ final class ReplicationThrottles: Sendable {
         var latencies = DurationHistogram.writeLatencies
         var seconds = 0
         /// The totals of both throttles at the last rate update.
-        var counted = [ReplicationThrottle.Totals(), ReplicationThrottle.Totals()]
+        var lastTotals = [ReplicationThrottle.Totals(), ReplicationThrottle.Totals()]
     }
 
     /// Throttles this broker's fetches from leaders.
@@ -43,14 +43,14 @@ final class ReplicationThrottles: Sendable {
             let total = state.latencies.count
             guard total == 0 || total >= Self.minSamples || state.seconds >= Self.maxSampleSeconds
             else { return }
-            let now = [follower.count, leader.count]
+            let now = [follower.totals, leader.totals]
             var report = AdaptiveThrottleRate.Sample(copied: 0, latency: state.latencies.p99)
-            for (count, before) in zip(now, state.counted) {
+            for (count, before) in zip(now, state.lastTotals) {
                 let copied = count.copied - before.copied
                 report.copied = max(report.copied, Int(copied) / state.seconds)
                 if (count.outpaced - before.outpaced) * 2 > copied { report.isOutpaced = true }
             }
-            state.counted = now
+            state.lastTotals = now
             state.latencies = DurationHistogram.writeLatencies
             state.seconds = 0
             state.adaptiveRate.update(report)

@@ -10,7 +10,7 @@ final class ThrottledFetchScheduler {
     private let eventLoop: any EventLoop
     private let fetch: (TopicPartition) -> Void
     /// The replicas that hold a slot and are ready to fetch.
-    private var next: [TopicPartition] = []
+    private var readyReplicas: [TopicPartition] = []
     /// The reservations of those replicas and of in-flight fetches.
     private var reservations: [TopicPartition: ReplicationThrottle.Reservation] = [:]
     private var progress: [TopicPartition: CatchUpProgress] = [:]
@@ -42,7 +42,7 @@ final class ThrottledFetchScheduler {
     @discardableResult
     func remove(_ replica: TopicPartition) -> Bool {
         guard slots.contains(replica) else { return false }
-        let wasWaiting = slots.isWaiting(replica) || next.contains(replica)
+        let wasWaiting = slots.isWaiting(replica) || readyReplicas.contains(replica)
         slots.remove(replica)
         progress[replica] = nil
         release(replica)
@@ -57,7 +57,7 @@ final class ThrottledFetchScheduler {
     }
 
     private func release(_ replica: TopicPartition) {
-        next.removeAll { $0 == replica }
+        readyReplicas.removeAll { $0 == replica }
         if let reservation = reservations.removeValue(forKey: replica) {
             throttle.settle(reservation, copied: 0)
         }
@@ -67,7 +67,7 @@ final class ThrottledFetchScheduler {
     /// Releases all slots and reservations after the connection was lost.
     func releaseAll() {
         slots.releaseAll()
-        next = []
+        readyReplicas = []
         for reservation in reservations.values { throttle.settle(reservation, copied: 0) }
         reservations = [:]
         timer?.cancel()
@@ -90,20 +90,20 @@ final class ThrottledFetchScheduler {
     ///
     /// - Parameter hasStarted: whether the replica already has part of the log.
     func requestFetch(_ replica: TopicPartition, hasStarted: Bool) {
-        if slots.requestFetch(replica, hasStarted: hasStarted), !next.contains(replica) {
-            next.append(replica)
+        if slots.requestFetch(replica, hasStarted: hasStarted), !readyReplicas.contains(replica) {
+            readyReplicas.append(replica)
         }
         schedule()
     }
 
     /// Starts the fetches that are due, and sets the timer for the rest.
     private func schedule() {
-        guard slots.isAnyWaiting || !next.isEmpty else { return }
+        guard slots.isAnyWaiting || !readyReplicas.isEmpty else { return }
         let now = self.now
-        next += slots.assignSlots(now: now)
+        readyReplicas += slots.assignSlots(now: now)
         var delay = Self.maxDelay
         var due: [TopicPartition] = []
-        next.removeAll { replica in
+        readyReplicas.removeAll { replica in
             if !slots.isCaughtUp(replica) {
                 let reservation = reservations[replica] ?? throttle.reserve(now: now)
                 reservations[replica] = reservation
@@ -122,7 +122,7 @@ final class ThrottledFetchScheduler {
         }
         timer?.cancel()
         timer = nil
-        guard !next.isEmpty || slots.isAnyWaiting else { return }
+        guard !readyReplicas.isEmpty || slots.isAnyWaiting else { return }
         timer = eventLoop.assumeIsolated().scheduleTask(
             in: .nanoseconds(max(delay, Self.minDelay).nanoseconds)
         ) { self.schedule() }

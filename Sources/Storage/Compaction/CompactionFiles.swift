@@ -45,7 +45,7 @@ struct CompactionReader {
         } catch {
             throw corrupt(error)
         }
-        try checkLarge(header)
+        try verifyOversizedBatch(header)
         try fill(header.totalSize, &progress)
         let batch = chunk.getSlice(
             at: chunk.readerIndex + position - chunkStart, length: header.totalSize)
@@ -69,7 +69,7 @@ struct CompactionReader {
     }
 
     /// Verifies a batch larger than the window before allocating memory for it, since its length may be corrupt.
-    private func checkLarge(_ header: RecordBatchHeader) throws(LogError) {
+    private func verifyOversizedBatch(_ header: RecordBatchHeader) throws(LogError) {
         guard header.totalSize > Self.window else { return }
         let file = try io { () throws(FileError) in try segment.open() }
         var scanner = BatchScanner(
@@ -92,7 +92,7 @@ struct CompactionReader {
     ) throws(LogError) {
         guard position + count > chunkStart + chunk.readableBytes else { return }
         let wanted = min(max(Self.window, count), segment.size - position)
-        chunk = try SegmentReader(segment, waits: true).bytes(at: position, count: wanted)
+        chunk = try SegmentReader(segment, mayBlock: true).bytes(at: position, count: wanted)
         chunkStart = position
         try progress.read(wanted)
     }
@@ -119,7 +119,7 @@ struct CompactionWriter {
     init(_ snapshot: CompactionSnapshot, base: Offset) {
         self.snapshot = snapshot
         name = SegmentName(base)
-        index = SegmentIndex(baseOffset: base, interval: snapshot.config.indexIntervalBytes)
+        index = SegmentIndex(baseOffset: base, indexInterval: snapshot.config.indexIntervalBytes)
     }
 
     var size: Int { written + pending.readableBytes }
@@ -129,7 +129,7 @@ struct CompactionWriter {
     var isChanged: Bool { hasChanges || placeholders != 0 }
 
     /// Whether another source segment fits in the same file.
-    func hasCapacity(for item: CompactionSnapshot.Item) -> Bool {
+    func hasCapacity(for item: CompactionSnapshot.SegmentInfo) -> Bool {
         let (total, overflow) = size.addingReportingOverflow(item.size)
         let entries =
             index.offsets.count + item.size / max(1, snapshot.config.indexIntervalBytes) + 1
@@ -215,7 +215,8 @@ struct CompactionWriter {
         let (path, swapGeneration) = (path, snapshot.swapGeneration)
         // Under the folder's lock, because the path may belong to another log by now.
         let file = try io { () throws(FileError) in
-            try snapshot.files.withState { state, fileSystem throws(FileError) -> (any File)? in
+            try snapshot.files.withLockedState {
+                state, fileSystem throws(FileError) -> (any File)? in
                 guard state.path != nil, snapshot.files.swapGeneration == swapGeneration,
                     state.swap == nil
                 else {
@@ -237,7 +238,7 @@ struct CompactionWriter {
 
     func sync() throws(LogError) {
         guard let file else { return }
-        try snapshot.health.watch { () throws(FileError) in try file.sync() }
+        try snapshot.health.performIO { () throws(FileError) in try file.sync() }
     }
 
     func discard() {

@@ -19,7 +19,7 @@ package struct CompactionPolicy: Sendable, Hashable {
 
 /// A snapshot of a log's segments, from which compaction works on any thread.
 package struct CompactionSnapshot: Sendable {
-    struct Item: Sendable {
+    struct SegmentInfo: Sendable {
         let baseOffset: Offset
         /// The next segment's base offset, or the log end offset.
         let endOffset: Offset
@@ -30,7 +30,7 @@ package struct CompactionSnapshot: Sendable {
     }
 
     /// In offset order; the last is the active segment.
-    var items: [Item]
+    var items: [SegmentInfo]
     /// The log start offset.
     let start: Offset
     /// The end of the last compaction.
@@ -119,10 +119,11 @@ extension CompactionSnapshot {
     }
 
     /// Returns a copy of the segment for this thread.
-    func segment(_ item: Item) -> Segment {
+    func segment(_ item: SegmentInfo) -> Segment {
         Segment(
             baseOffset: item.baseOffset, directory: directory, size: item.size,
-            durableSize: item.size, fileSystem: fileSystem, interval: config.indexIntervalBytes,
+            durableSize: item.size, fileSystem: fileSystem,
+            indexInterval: config.indexIntervalBytes,
             copyOf: Segment.Identity())
     }
 

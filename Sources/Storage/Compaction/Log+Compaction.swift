@@ -3,7 +3,7 @@ package import Essentials
 /// Compaction, which runs on another thread and installs its results in the log.
 ///
 /// The steps are `compactionSnapshot`; a `LogCompaction` on any thread; for each segment that it writes, `install` and
-/// then `CompactedSegment.finalizeSwap` on any thread; and finally `compacted`.
+/// then `CompactedSegment.finalizeSwap` on any thread; and finally `markCompacted`.
 ///
 /// A compacted log has no gaps: removed batches are replaced by one empty batch per leader epoch
 /// (`RecordBatches.placeholder`). Recovery, followers and readers therefore detect missing bytes as in any log, and
@@ -24,7 +24,7 @@ extension Log {
         let committedEnd = max(limit, min(committedEnd ?? limit, durableOffset))
         let items = segments.enumerated().map { index, segment in
             let isActive = index == segments.count - 1
-            return CompactionSnapshot.Item(
+            return CompactionSnapshot.SegmentInfo(
                 baseOffset: segment.baseOffset,
                 endOffset: isActive ? logEndOffset : segments[index + 1].baseOffset,
                 size: segment.size, isActive: isActive, maxTimestamp: segment.maxTimestamp)
@@ -79,7 +79,7 @@ extension Log {
         let segment = Segment(
             baseOffset: compacted.baseOffset, directory: directory, size: compacted.size,
             durableSize: compacted.size, index: compacted.index, fileSystem: fileSystem,
-            interval: compacted.index.interval)
+            indexInterval: compacted.index.indexInterval)
         do throws(FileError) {
             guard try files.installSwap(compacted.name) else { return nil }
         } catch {
@@ -93,7 +93,7 @@ extension Log {
         recentlyRead.removeAll { read in old.contains { $0 === read } }
         segments.replaceSubrange(old.indices, with: CollectionOfOne(segment))
         markRecentlyRead(segment)
-        recent.forget(below: compacted.endOffset)
+        tailCache.forget(below: compacted.endOffset)
         files.retire(retired.names)
         // A failure is harmless, and recovery rebuilds the index.
         try? producers.transactions.forget(markers: compacted.removedMarkers)
@@ -101,7 +101,7 @@ extension Log {
     }
 
     /// Advances the first dirty offset, which `LogCompaction.finish` has checkpointed.
-    package func compacted(to offset: Offset, _ snapshot: CompactionSnapshot) {
+    package func markCompacted(to offset: Offset, _ snapshot: CompactionSnapshot) {
         guard snapshot.generation == generation else { return }
         compactedTo = offset
     }
@@ -136,8 +136,8 @@ package struct CompactedSegment: Sendable {
         try health.check()
         let segment = Segment(
             baseOffset: baseOffset, directory: directory, size: size, durableSize: size,
-            index: index, fileSystem: fileSystem, interval: index.interval)
-        try health.watch { () throws(FileError) in
+            index: index, fileSystem: fileSystem, indexInterval: index.indexInterval)
+        try health.performIO { () throws(FileError) in
             try folder.finalizeSwap { segment.writeIndex() }
         }
     }

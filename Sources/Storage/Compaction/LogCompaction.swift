@@ -7,7 +7,7 @@ package struct CompactionOptions: Sendable {
     /// Milliseconds since 1970.
     package var now: Int64
     /// The size of the offset map in bytes (`log.cleaner.dedupe.buffer.size`).
-    package var memory = 128 << 20
+    package var offsetMapBytes = 128 << 20
     /// How long producer state is kept after a producer's last batch.
     package var producerRetention = Duration.seconds(86_400)
     /// Expired tombstones and markers are purged only below this offset, because a follower still copies the rest.
@@ -66,7 +66,7 @@ package struct LogCompaction: ~Copyable {
     private var producers = LastProducerOffsets()
     private var outcomes: TransactionOutcomes?
     /// Producers with transactional records kept since their last marker.
-    private var unmarked: Set<Int64> = []
+    private var producersAwaitingMarker: Set<Int64> = []
     /// The markers removed from the current output segment.
     private var removedMarkers: Set<Offset> = []
     /// The end of the last purged batch in the current output segment.
@@ -85,7 +85,7 @@ package struct LogCompaction: ~Copyable {
         self.options = options
         endOffset = backlog.endOffset
         // A record is smaller than a map entry only in a batch that compresses well.
-        map = OffsetMap(memory: options.memory)
+        map = OffsetMap(memory: options.offsetMapBytes)
         progress = CompactionProgress(
             totalBytes: backlog.cleanBytes + 2 * backlog.dirtyBytes, throttle: options.throttle)
     }
@@ -98,9 +98,9 @@ package struct LogCompaction: ~Copyable {
     package mutating func prepare() throws(LogError) -> Bool {
         try snapshot.health.check()
         // Conclude a swap that an earlier compaction left unfinished on a full disk.
-        try snapshot.health.watch { () throws(FileError) in try snapshot.files.finalizeSwap() }
+        try snapshot.health.performIO { () throws(FileError) in try snapshot.files.finalizeSwap() }
         // Only one swap may be in progress.
-        try snapshot.health.watch { () throws(FileError) in
+        try snapshot.health.performIO { () throws(FileError) in
             try snapshot.files.endFailedSwap(swapGeneration: snapshot.swapGeneration)
         }
         let first = snapshot.firstDirty
@@ -156,7 +156,7 @@ package struct LogCompaction: ~Copyable {
 
     /// Reads ahead to find the outcome of every transaction with records in the range to compact.
     private mutating func findOutcomes(
-        from start: CompactionSnapshot.Item
+        from start: CompactionSnapshot.SegmentInfo
     ) throws(LogError) -> TransactionOutcomes {
         var outcomes = TransactionOutcomes()
         for item in snapshot.items where item.baseOffset >= start.baseOffset {
@@ -221,7 +221,7 @@ package struct LogCompaction: ~Copyable {
                     directory: snapshot.directory, fileSystem: snapshot.fileSystem,
                     folder: snapshot.files, health: snapshot.health)
                 isCommitting = true
-                let isCommitted = try snapshot.health.watch { () throws(FileError) in
+                let isCommitted = try snapshot.health.performIO { () throws(FileError) in
                     try snapshot.files.commitSwap(
                         segment.name, end: segment.endOffset,
                         swapGeneration: snapshot.swapGeneration)
@@ -239,7 +239,7 @@ package struct LogCompaction: ~Copyable {
     }
 
     private mutating func filter(
-        _ item: CompactionSnapshot.Item, into writer: inout CompactionWriter
+        _ item: CompactionSnapshot.SegmentInfo, into writer: inout CompactionWriter
     ) throws(LogError) {
         var reader = CompactionReader(snapshot.segment(item), epochs: snapshot.epochs)
         while let (header, batch) = try reader.next(&progress) {
@@ -319,9 +319,9 @@ package struct LogCompaction: ~Copyable {
     private mutating func track(kept header: RecordBatchHeader) {
         guard header.isTransactional else { return }
         if header.isControl {
-            unmarked.remove(header.producerID)
+            producersAwaitingMarker.remove(header.producerID)
         } else if header.recordCount > 0 {
-            unmarked.insert(header.producerID)
+            producersAwaitingMarker.insert(header.producerID)
         }
     }
 
@@ -329,7 +329,7 @@ package struct LogCompaction: ~Copyable {
         _ header: RecordBatchHeader, _ batch: ByteBuffer
     ) throws(RecordError) -> BatchDecision {
         // Keep the marker while records of its transaction remain, because only it says that they were committed.
-        guard unmarked.remove(header.producerID) == nil else { return .kept }
+        guard producersAwaitingMarker.remove(header.producerID) == nil else { return .kept }
         if let horizon = header.deleteHorizon, horizon <= options.now {
             guard !isLast(header), header.nextOffset <= options.purgeLimit else { return .kept }
             summary.removedMarkers += 1

@@ -42,7 +42,7 @@ struct CleanShutdownMarker: Equatable {
         if let listChecksum { text += "\(Self.listKey)\(listChecksum)\n" }
         for folder in unrecovered.sorted() { text += "\(Self.unrecoveredKey)\(folder)\n" }
         for folder in withProducers?.sorted() ?? [] { text += "\(Self.producersKey)\(folder)\n" }
-        return Self.checksum.file(text)
+        return Self.checksum.appending(to: text)
     }
 
     /// Returns `nil` for a malformed or incomplete marker, which counts as none.

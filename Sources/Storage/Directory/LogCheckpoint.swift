@@ -27,7 +27,7 @@ package struct LogCheckpoint: Sendable, Hashable {
     }
 
     /// The offset that recovery must reach, or report corruption.
-    var floor: Offset { max(recoveryPoint, highWatermark) }
+    var minLogEndOffset: Offset { max(recoveryPoint, highWatermark) }
 }
 
 /// Durably checkpoints the offsets of logs.

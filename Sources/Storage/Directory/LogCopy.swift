@@ -12,14 +12,14 @@ import Synchronization
 package final class LogCopy {
     /// A snapshot of a log's segments.
     package struct Plan: Sendable {
-        struct Part: Sendable {
+        struct SegmentSnapshot: Sendable {
             var name: SegmentName
             var identity: Segment.Identity
             var size: Int
             var isActive: Bool
         }
 
-        var parts: [Part]
+        var parts: [SegmentSnapshot]
         /// A truncation invalidates everything copied before it.
         var generation: UInt64
 
@@ -40,7 +40,7 @@ package final class LogCopy {
         }
     }
 
-    private struct Copied {
+    private struct CopiedSegment {
         var identity: Segment.Identity
         var size: Int
         var isSealed: Bool
@@ -52,7 +52,7 @@ package final class LogCopy {
     private let fileSystem: any FileSystem
     /// The name of the copy's folder until the swap.
     private let futureName: String
-    private var copied: [SegmentName: Copied] = [:]
+    private var copied: [SegmentName: CopiedSegment] = [:]
     private var generation: UInt64?
     package let progress: Progress
 
@@ -78,12 +78,12 @@ package final class LogCopy {
     private var futurePath: String { "\(target.path)/\(futureName)" }
 
     /// Returns the number of bytes left to copy.
-    package func missing(of plan: Plan) -> Int {
-        plan.parts.reduce(0) { $0 + $1.size - known($1, in: plan) }
+    package func remainingBytes(of plan: Plan) -> Int {
+        plan.parts.reduce(0) { $0 + $1.size - copiedBytes($1, in: plan) }
     }
 
     /// Returns the number of bytes of `part` already copied.
-    private func known(_ part: Plan.Part, in plan: Plan) -> Int {
+    private func copiedBytes(_ part: Plan.SegmentSnapshot, in plan: Plan) -> Int {
         guard plan.generation == generation, let copied = copied[part.name],
             copied.identity === part.identity
         else { return 0 }
@@ -107,11 +107,11 @@ package final class LogCopy {
     package func copy(
         _ plan: Plan, throttle: (Int) throws(LogError) -> Void = { _ in }
     ) throws(LogError) {
-        try copy(plan, checksSealed: true, throttle: throttle)
+        try copy(plan, verifiesSealedSegments: true, throttle: throttle)
     }
 
     private func copy(
-        _ plan: Plan, checksSealed: Bool, throttle: (Int) throws(LogError) -> Void
+        _ plan: Plan, verifiesSealedSegments: Bool, throttle: (Int) throws(LogError) -> Void
     ) throws(LogError) {
         if generation != plan.generation {
             copied = [:]
@@ -119,16 +119,16 @@ package final class LogCopy {
         }
         try removeObsolete(plan)
         let total = plan.byteCount
-        var done = total - missing(of: plan)
+        var done = total - remainingBytes(of: plan)
         progress.set(copied: done, total: total)
         for part in plan.parts {
-            let start = known(part, in: plan)
+            let start = copiedBytes(part, in: plan)
             if start == part.size, let copied = copied[part.name], copied.isSealed || part.isActive
             {
                 continue
             }
             do throws(LogError) {
-                try copy(part, from: start, isChecked: checksSealed && !part.isActive) {
+                try copy(part, from: start, isChecked: verifiesSealedSegments && !part.isActive) {
                     count throws(LogError) in
                     done += count
                     progress.set(copied: done, total: total)
@@ -144,12 +144,15 @@ package final class LogCopy {
                 copied[part.name] = nil
             }
         }
-        try target.health.watch { () throws(FileError) in try fileSystem.syncDirectory(futurePath) }
+        try target.health.performIO { () throws(FileError) in
+            try fileSystem.syncDirectory(futurePath)
+        }
     }
 
     /// Removes the files of segments that are no longer in the plan.
     private func removeObsolete(_ plan: Plan) throws(LogError) {
-        let names = Set(plan.parts.filter { known($0, in: plan) > 0 || $0.size == 0 }.map(\.name))
+        let names = Set(
+            plan.parts.filter { copiedBytes($0, in: plan) > 0 || $0.size == 0 }.map(\.name))
         try io { () throws(FileError) in
             for file in try fileSystem.contents(of: futurePath) {
                 guard let name = SegmentName(file), !names.contains(name) else { continue }
@@ -160,7 +163,7 @@ package final class LogCopy {
     }
 
     private func copy(
-        _ part: Plan.Part, from start: Int, isChecked: Bool,
+        _ part: Plan.SegmentSnapshot, from start: Int, isChecked: Bool,
         throttle: (Int) throws(LogError) -> Void
     ) throws(LogError) {
         let name = part.name.log
@@ -190,9 +193,9 @@ package final class LogCopy {
             position += count
             try throttle(count)
         }
-        try target.health.watch { () throws(FileError) in try new.sync() }
+        try target.health.performIO { () throws(FileError) in try new.sync() }
         if !part.isActive {
-            try copySmallFiles { SegmentName($0) == part.name }
+            try copyAuxiliaryFiles { SegmentName($0) == part.name }
             // Avoid evicting pages that consumers read.
             old.dropCache()
             new.dropCache()
@@ -202,14 +205,14 @@ package final class LogCopy {
             try check(new, part)
             new.dropCache()
         }
-        copied[part.name] = Copied(
+        copied[part.name] = CopiedSegment(
             identity: part.identity, size: part.size, isSealed: !part.isActive)
     }
 
     /// Verifies the checksums of a copied segment.
-    private func check(_ file: any File, _ part: Plan.Part) throws(LogError) {
+    private func check(_ file: any File, _ part: Plan.SegmentSnapshot) throws(LogError) {
         var scanner = BatchScanner(
-            file, from: BatchLocation(position: 0, known: .baseOffset(part.name.baseOffset)),
+            file, from: BatchLocation(position: 0, expected: .baseOffset(part.name.baseOffset)),
             to: part.size, checksCRC: true, window: Self.chunkBytes)
         while true {
             switch try io({ () throws(FileError) in try scanner.next() }) {
@@ -223,10 +226,10 @@ package final class LogCopy {
     }
 
     /// Copies auxiliary files, which can be rebuilt from the segments if lost.
-    private func copySmallFiles(_ isWanted: (String) -> Bool) throws(LogError) {
+    private func copyAuxiliaryFiles(_ isIncluded: (String) -> Bool) throws(LogError) {
         try io { () throws(FileError) in
             for name in try fileSystem.contents(of: sourcePath)
-            where !name.hasSuffix(".log") && !Self.isOwn(name) && isWanted(name) {
+            where !name.hasSuffix(".log") && !Self.isExcludedFromCopy(name) && isIncluded(name) {
                 guard let bytes = try fileSystem.readFile("\(sourcePath)/\(name)") else { continue }
                 let file = try fileSystem.open("\(futurePath)/\(name)", .create)
                 try file.write(array: bytes, at: 0)
@@ -236,9 +239,10 @@ package final class LogCopy {
     }
 
     /// Whether a file is specific to its folder or a leftover, and so is not copied.
-    private static func isOwn(_ name: String) -> Bool {
+    private static func isExcludedFromCopy(_ name: String) -> Bool {
         name == PartitionMetadata.fileName || name == CorruptionMarker.fileName
-            || [".tmp", ".deleted", ".cleaned", ".swap", LogRecovery.restartSuffix].contains {
+            || [".tmp", ".deleted", ".cleaned", ".swap", LogRecovery.fullTruncationSuffix].contains
+            {
                 name.hasSuffix($0)
             }
     }
@@ -278,15 +282,15 @@ package final class LogCopy {
         checkpoint.hasProducers = log.hasProducers
         try source.closeLog(log)
         // Skip verifying sealed segments, because the partition is unavailable until this is done.
-        try copy(plan, checksSealed: false) { _ in }
+        try copy(plan, verifiesSealedSegments: false) { _ in }
         guard plan.parts.allSatisfy({ copied[$0.name]?.size == $0.size }) else {
             throw .unexpectedFile(sourcePath, reason: "its files changed while they were copied")
         }
         let sealed = Set(plan.parts.dropLast().map(\.name))
-        try copySmallFiles { name in SegmentName(name).map { !sealed.contains($0) } ?? true }
+        try copyAuxiliaryFiles { name in SegmentName(name).map { !sealed.contains($0) } ?? true }
         try checkFiles(of: plan)
         metadata.moves += 1
-        try target.health.watch { [metadata] () throws(FileError) in
+        try target.health.performIO { [metadata] () throws(FileError) in
             // Syncs the folder, too.
             try fileSystem.replaceFile(
                 PartitionMetadata.fileName, in: futurePath, with: metadata.encoded)
@@ -299,7 +303,7 @@ package final class LogCopy {
             let (fileSystem, bytes) = (source.fileSystem, metadata.encoded)
             let failure = error
             do throws(LogError) {
-                try source.health.watch { () throws(FileError) in
+                try source.health.performIO { () throws(FileError) in
                     try fileSystem.replaceFile(
                         PartitionMetadata.fileName, in: sourcePath, with: bytes)
                 }
@@ -328,7 +332,7 @@ extension Log {
         guard unavailableReason == nil else { return nil }
         return LogCopy.Plan(
             parts: segments.map { segment in
-                LogCopy.Plan.Part(
+                LogCopy.Plan.SegmentSnapshot(
                     name: segment.name, identity: segment.identity, size: segment.size,
                     isActive: segment === active)
             }, generation: generation)

@@ -23,7 +23,7 @@ package enum LogCopyDecision: Equatable, Sendable {
     package struct Copy: Sendable {
         package var identity: LogIdentity
         /// Whether the log's topic exists and has a replica on this broker.
-        package var isWanted: Bool
+        package var isAssigned: Bool
         /// Whether the log's topic is known to be deleted.
         package var isTopicDeleted: Bool
         /// Whether the partition's records can be fetched from another broker.
@@ -33,11 +33,11 @@ package enum LogCopyDecision: Equatable, Sendable {
         package var hadRecords: Bool
 
         package init(
-            identity: LogIdentity, isWanted: Bool, isTopicDeleted: Bool, isLedElsewhere: Bool,
+            identity: LogIdentity, isAssigned: Bool, isTopicDeleted: Bool, isLedElsewhere: Bool,
             hasRecords: Bool, hadRecords: Bool
         ) {
             self.identity = identity
-            self.isWanted = isWanted
+            self.isAssigned = isAssigned
             self.isTopicDeleted = isTopicDeleted
             self.isLedElsewhere = isLedElsewhere
             self.hasRecords = hasRecords
@@ -62,7 +62,7 @@ package enum LogCopyDecision: Equatable, Sendable {
             case .unreadable: return found.map { _ in .leave }
             }
         }
-        guard let used = indexOfUsed(copies) else { return [] }
+        guard let used = indexOfWinner(copies) else { return [] }
         return copies.indices.map { index in
             if index == used { return .use }
             let copy = copies[index]
@@ -71,15 +71,15 @@ package enum LogCopyDecision: Equatable, Sendable {
         }
     }
 
-    private static func indexOfUsed(_ copies: [Copy]) -> Int? {
-        let wanted = copies.indices.filter { copies[$0].isWanted }
+    private static func indexOfWinner(_ copies: [Copy]) -> Int? {
+        let assigned = copies.indices.filter { copies[$0].isAssigned }
         let isOlder = { (left: Int, right: Int) in
             copies[left].identity.order < copies[right].identity.order
         }
-        // If no copy is wanted, the one that keeps its folder is removed like any other unassigned log.
-        guard let newest = wanted.max(by: isOlder) else { return copies.indices.first }
+        // If no copy is assigned, the one that keeps its folder is removed like any other unassigned log.
+        guard let newest = assigned.max(by: isOlder) else { return copies.indices.first }
         let copy = copies[newest]
         guard !copy.hasRecords, !copy.hadRecords, !copy.isLedElsewhere else { return newest }
-        return wanted.filter { copies[$0].hasRecords }.max(by: isOlder) ?? newest
+        return assigned.filter { copies[$0].hasRecords }.max(by: isOlder) ?? newest
     }
 }

@@ -37,7 +37,7 @@ extension LogDirectory {
     ) throws(LogError) -> (metadata: PartitionMetadata, isFromFile: Bool)? {
         let entry = state.withLock { $0.logs[folder] }
         var bytes: [UInt8]?
-        if case .inherited(let closed?) = entry.phase, !closed.metadata.isEmpty {
+        if case .cleanShutdown(let closed?) = entry.phase, !closed.metadata.isEmpty {
             bytes = closed.metadata
         } else {
             do throws(FileError) {
@@ -58,7 +58,7 @@ extension LogDirectory {
     /// Durably writes `partition.metadata` in `folder`.
     func writeMetadata(_ metadata: PartitionMetadata, to folder: String) throws(LogError) {
         let bytes = metadata.encoded
-        try health.watch { () throws(FileError) in
+        try health.performIO { () throws(FileError) in
             try fileSystem.replaceFile(
                 PartitionMetadata.fileName, in: "\(path)/\(folder)", with: bytes)
         }
@@ -81,7 +81,8 @@ extension LogDirectory {
         do throws(FileError) {
             guard try fileSystem.isDirectory(directory) else { return false }
             let names = try fileSystem.contents(of: directory)
-            guard checkpoint(of: folder).floor > 0 || names.contains(EpochCache.fileName) else {
+            guard checkpoint(of: folder).minLogEndOffset > 0 || names.contains(EpochCache.fileName)
+            else {
                 return false
             }
             for name in names where name.hasSuffix(".log") {
@@ -115,7 +116,7 @@ extension LogDirectory {
     package func bytesToRecover(_ folder: String) -> Int {
         let entry = state.withLock { $0.logs[folder] }
         let directory = "\(path)/\(folder)"
-        guard entry.phase.needsCheck, let names = try? fileSystem.contents(of: directory) else {
+        guard entry.phase.needsRecovery, let names = try? fileSystem.contents(of: directory) else {
             return 0
         }
         let segments = names.filter { $0.hasSuffix(".log") }.compactMap { SegmentName($0) }

@@ -30,21 +30,21 @@ extension LogDirectory {
             }
         }
         guard !deleted.isEmpty else { return results }
-        try health.watch { () throws(FileError) in try fileSystem.syncDirectory(path) }
-        try forget(deleted)
+        try health.performIO { () throws(FileError) in try fileSystem.syncDirectory(path) }
+        try removeCheckpoints(deleted)
         return results
     }
 
     /// Deletes the log in a folder that is not open.
     package func deleteLog(inFolder folder: String) throws(LogError) -> String {
-        try checkIsPartition(folder)
+        try checkNotMetadataLog(folder)
         let renamed = RenamedFolder.deleted.name(for: folder)
         let generation = generation(of: folder)
-        try health.watch { () throws(FileError) in
+        try health.performIO { () throws(FileError) in
             try fileSystem.rename("\(path)/\(folder)", to: "\(path)/\(renamed)")
             try fileSystem.syncDirectory(path)
         }
-        try forget([(folder, generation)])
+        try removeCheckpoints([(folder, generation)])
         return renamed
     }
 
@@ -53,7 +53,7 @@ extension LogDirectory {
     }
 
     /// Drops the checkpoints of deleted logs, unless a new log has been created under the same name.
-    private func forget(
+    private func removeCheckpoints(
         _ deleted: [(folder: String, generation: UInt64?)]
     ) throws(LogError) {
         try updateToleratingFullDisk { logs in
@@ -112,7 +112,7 @@ extension LogDirectory {
     }
 
     /// Repairs the checkpoints after a crash interrupted a deletion, quarantine or restore.
-    package func forgetDeleted() throws(LogError) {
+    package func reconcileCheckpoints() throws(LogError) {
         let stems = Set(
             try (folders(.deleted) + folders(.future)).map { RenamedFolder.stem(of: $0) })
         let strays = Set(try folders(.stray))
@@ -161,7 +161,7 @@ extension LogDirectory {
                 logs.set(.compacted, of: folder, to: checkpoint.compactedTo)
                 logs.setMetadata(nil, of: folder)
             }
-            try health.watch { () throws(FileError) in
+            try health.performIO { () throws(FileError) in
                 try fileSystem.rename("\(path)/\(future)", to: "\(path)/\(folder)")
                 try fileSystem.syncDirectory(path)
             }
@@ -170,7 +170,7 @@ extension LogDirectory {
             throw error
         }
         state.withLock { state in
-            state.logs.setPhase(.arrived, of: folder)
+            state.logs.setPhase(.movedIn, of: folder)
             state.logs.setHasProducers(checkpoint.hasProducers, of: folder)
         }
     }

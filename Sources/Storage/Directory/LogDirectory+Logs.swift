@@ -48,8 +48,8 @@ extension LogDirectory {
     ) throws(LogError) -> Log {
         let directory = "\(path)/\(folder.name)"
         let metadata = PartitionMetadata(topicID: topicID, brokerEpoch: brokerEpoch)
-        try checkIsPartition(folder.name)
-        let isNew = try health.watch { () throws(FileError) in
+        try checkNotMetadataLog(folder.name)
+        let isNew = try health.performIO { () throws(FileError) in
             let isNew = try fileSystem.makeDirectory(directory)
             state.withLock { state in
                 // If the next steps fail, the folder's contents are unknown.
@@ -76,15 +76,15 @@ extension LogDirectory {
     ) throws(LogError) -> (Log, RecoveryReport) {
         let directory = "\(path)/\(folder.name)"
         let metadata = PartitionMetadata(topicID: topicID, brokerEpoch: brokerEpoch)
-        try checkIsPartition(folder.name)
+        try checkNotMetadataLog(folder.name)
         try update { logs in
             logs.setMetadata(metadata, of: folder.name)
             // The log had at least one record.
             let known = logs[folder.name].checkpointed.checkpoint
-            guard known.floor == 0 else { return }
+            guard known.minLogEndOffset == 0 else { return }
             logs.set(.highWatermark, of: folder.name, to: (known.logStartOffset ?? 0) + 1)
         }
-        try health.watch { () throws(FileError) in
+        try health.performIO { () throws(FileError) in
             try fileSystem.makeDirectories(directory)
             try fileSystem.replaceFile(
                 PartitionMetadata.fileName, in: directory, with: metadata.encoded)
@@ -92,7 +92,7 @@ extension LogDirectory {
         return try openLog(folder.name, config: config, isNew: false)
     }
 
-    func checkIsPartition(_ folder: String) throws(LogError) {
+    func checkNotMetadataLog(_ folder: String) throws(LogError) {
         guard folder == Self.metadataFolder else { return }
         throw .unexpectedFile(
             "\(path)/\(folder)", reason: "that folder is reserved for the metadata log")

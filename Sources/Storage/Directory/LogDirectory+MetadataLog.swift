@@ -9,7 +9,7 @@ extension LogDirectory {
     package func quarantineMetadataLog() throws(LogError) {
         let current = "\(path)/\(Self.metadataFolder)"
         let quarantined = "\(path)/\(Self.corruptMetadataFolder)"
-        try health.watch { () throws(FileError) in
+        try health.performIO { () throws(FileError) in
             guard try fileSystem.isDirectory(current) else { return }
             if try fileSystem.isDirectory(quarantined) {
                 try fileSystem.removeRecursively(

@@ -18,18 +18,18 @@ extension LogDirectory {
     package func quarantine(_ folders: [PartitionFolder]) throws(LogError) -> [StrayLog] {
         var strays: [StrayLog] = []
         for folder in folders {
-            try checkIsPartition(folder.name)
+            try checkNotMetadataLog(folder.name)
             strays.append(
                 StrayLog(
                     name: RenamedFolder.stray.name(for: folder.name), folder: folder,
                     topicID: try writeNameIfTruncated(folder.name)?.topicID))
         }
         let renamed = strays
-        // Checkpoint first: after a crash in between, `forgetDeleted` moves the entries back.
+        // Checkpoint first: after a crash in between, `reconcileCheckpoints` moves the entries back.
         try updateToleratingFullDisk { logs in
             for stray in renamed { logs.rename(stray.folder.name, to: stray.name) }
         }
-        try health.watch { () throws(FileError) in
+        try health.performIO { () throws(FileError) in
             for stray in renamed {
                 try fileSystem.rename("\(path)/\(stray.folder.name)", to: "\(path)/\(stray.name)")
             }
@@ -40,8 +40,8 @@ extension LogDirectory {
 
     /// Restores a stray as a partition's folder, which must not exist.
     package func restore(_ stray: StrayLog, as folder: PartitionFolder) throws(LogError) {
-        try checkIsPartition(folder.name)
-        try health.watch { () throws(FileError) in
+        try checkNotMetadataLog(folder.name)
+        try health.performIO { () throws(FileError) in
             try fileSystem.rename("\(path)/\(stray.name)", to: "\(path)/\(folder.name)")
             try fileSystem.syncDirectory(path)
         }

@@ -20,7 +20,7 @@ package final class LogDirectory: Sendable {
     package let wasCleanShutdown: Bool
     /// The broker epoch in the clean-shutdown marker.
     package let lastBrokerEpoch: BrokerEpoch?
-    private let synced: Synced
+    private let synced: SyncedScope
     private let lock: any FileLock
     let state: Mutex<State>
 
@@ -31,7 +31,7 @@ package final class LogDirectory: Sendable {
     }
 
     /// Where the data left by an earlier process is known to be durable.
-    private enum Synced {
+    private enum SyncedScope {
         case nowhere
         /// In the folders that are on this file system.
         case on(any Volume)
@@ -49,7 +49,7 @@ package final class LogDirectory: Sendable {
 
     private init(
         path: String, fileSystem: any FileSystem, lock: any FileLock, marker: CleanShutdownMarker?,
-        synced: Synced, logs: LogTable
+        synced: SyncedScope, logs: LogTable
     ) {
         self.path = path
         self.fileSystem = fileSystem
@@ -72,7 +72,7 @@ package final class LogDirectory: Sendable {
         guard let lock else { throw .inUse(directory: path) }
         return try io { () throws(FileError) in
             let (marker, closed) = try takeMarker(in: path, fileSystem)
-            var synced = Synced.everywhere
+            var synced = SyncedScope.everywhere
             // After a crash the page cache may be ahead of the disk, in any folder.
             if marker?.unrecovered.isEmpty != true {
                 if try !fileSystem.syncFileSystem(path) {
@@ -84,7 +84,8 @@ package final class LogDirectory: Sendable {
             var logs = try LogTable(reading: path, fileSystem)
             for folder in try logFolders(in: path, fileSystem) {
                 let isClean = marker.map { !$0.unrecovered.contains(folder) } ?? false
-                logs.setPhase(isClean ? .inherited(closed[folder]) : .abandoned, of: folder)
+                logs.setPhase(
+                    isClean ? .cleanShutdown(closed[folder]) : .uncleanShutdown, of: folder)
                 logs.setHasProducers(
                     marker?.withProducers?.contains(folder) ?? true, of: folder)
             }
@@ -218,7 +219,7 @@ package final class LogDirectory: Sendable {
             }
             let marker = CleanShutdownMarker(
                 brokerEpoch: brokerEpoch == .none ? lastBrokerEpoch ?? .none : brokerEpoch,
-                unrecovered: Set(entries.filter { $0.value.phase.needsCheck }.keys),
+                unrecovered: Set(entries.filter { $0.value.phase.needsRecovery }.keys),
                 withProducers: Set(entries.filter { $0.value.hasProducers }.keys),
                 listChecksum: isListed ? checksum : nil)
             guard let bytes = marker.encoded else { return false }

@@ -31,7 +31,7 @@ extension LogFolder {
     func commitSwap(_ first: SegmentName, end: Offset, swapGeneration: UInt64) throws(FileError)
         -> Bool
     {
-        try withState { state, fileSystem throws(FileError) in
+        try withLockedState { state, fileSystem throws(FileError) in
             guard let path = state.path, self.swapGeneration == swapGeneration, state.swap == nil
             else {
                 return false
@@ -56,7 +56,7 @@ extension LogFolder {
 
     /// Step 3: renames the files; returns false, without blocking, if the swap was cancelled or the folder is locked.
     func installSwap(_ first: SegmentName) throws(FileError) -> Bool {
-        try withStateIfFree { state, fileSystem throws(FileError) in
+        try withLockedStateIfAvailable { state, fileSystem throws(FileError) in
             guard let path = state.path, let swap = state.swap, swap.first == first,
                 !swap.isInstalled
             else { return false }
@@ -74,7 +74,7 @@ extension LogFolder {
     /// - Parameter beforeEnd: called only if the swap is installed, before the marker is removed.
     func finalizeSwap(beforeEnd: () -> Void = {}) throws(FileError) {
         _ = try renameRetired()
-        try withState { state, fileSystem throws(FileError) in
+        try withLockedState { state, fileSystem throws(FileError) in
             if state.swap?.isInstalled == true { beforeEnd() }
             try Self.endSwap(&state, fileSystem)
         }
@@ -82,7 +82,7 @@ extension LogFolder {
 
     /// Concludes a swap that failed earlier, before another is prepared with `swapGeneration`.
     func endFailedSwap(swapGeneration: UInt64) throws(FileError) {
-        let isUnfinished = try withState { state, _ in
+        let isUnfinished = try withLockedState { state, _ in
             self.swapGeneration == swapGeneration && state.swap != nil
         }
         if isUnfinished { try finalizeSwap() }
@@ -123,7 +123,7 @@ extension LogFolder {
             // Never remove old segments without their replacement.
             let isComplete =
                 if hasNew { true } else {
-                    try ends(first, in: directory, at: end, fileSystem)
+                    try segmentEnds(first, in: directory, at: end, fileSystem)
                 }
             for file in names where isComplete && file.hasSuffix(".log") {
                 guard let old = SegmentName(file), old.log == file,
@@ -149,14 +149,14 @@ extension LogFolder {
     }
 
     /// Whether the segment's batches end at `end`, as the replacement's do.
-    private static func ends(
+    private static func segmentEnds(
         _ segment: SegmentName, in directory: String, at end: Offset, _ fileSystem: any FileSystem
     ) throws(FileError) -> Bool {
         let path = "\(directory)/\(segment.log)"
         guard let size = try fileSystem.size(of: path) else { return false }
         let file = try fileSystem.open(path, .readWrite)
         var scanner = BatchScanner(
-            file, from: BatchLocation(position: 0, known: .baseOffset(segment.baseOffset)),
+            file, from: BatchLocation(position: 0, expected: .baseOffset(segment.baseOffset)),
             to: size,
             checksCRC: false, window: 64 << 10)
         var last: RecordBatchHeader?

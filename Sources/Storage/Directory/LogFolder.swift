@@ -8,7 +8,7 @@ final class LogFolder: Sendable {
     private let fileSystem: any FileSystem
     private let state: Mutex<State>
     /// The version of the durable epoch file; changed under the lock.
-    private let newestEpochs = Atomic<UInt64>(0)
+    private let durableEpochFileVersion = Atomic<UInt64>(0)
     /// Incremented under the lock to invalidate a swap that is being prepared.
     private let currentSwapGeneration = Atomic<UInt64>(0)
     /// Segments dropped from the log whose files are not renamed yet.
@@ -20,9 +20,9 @@ final class LogFolder: Sendable {
         /// Whether the folder and its `partition.metadata` survive a power loss.
         var isDurable: Bool
         /// The epoch file version in the temporary file, to be renamed once durable.
-        var staged: UInt64?
+        var stagedEpochVersion: UInt64?
         /// The epoch file version that is renamed but not yet durable.
-        var installed: UInt64?
+        var installedEpochVersion: UInt64?
         /// Whether the folder is on the file system that its log directory is on.
         var isOnVolume: Bool?
         /// The swap in progress.
@@ -39,14 +39,14 @@ final class LogFolder: Sendable {
 
     var isDurable: Bool { state.withLock { $0.isDurable } }
 
-    func withState<T>(
+    func withLockedState<T>(
         _ body: (inout State, any FileSystem) throws(FileError) -> T
     ) throws(FileError) -> T {
         try state.withLock { state throws(FileError) in try body(&state, fileSystem) }
     }
 
-    /// Like `withState`, but returns `nil` if the lock is held.
-    func withStateIfFree<T>(
+    /// Like `withLockedState`, but returns `nil` if the lock is held.
+    func withLockedStateIfAvailable<T>(
         _ body: (inout State, any FileSystem) throws(FileError) -> T
     ) throws(FileError) -> T? {
         try state.withLockIfAvailable { state throws(FileError) in try body(&state, fileSystem) }
@@ -63,28 +63,28 @@ final class LogFolder: Sendable {
         }
     }
 
-    var writtenEpochs: UInt64 { newestEpochs.load(ordering: .acquiring) }
+    var epochFileVersion: UInt64 { durableEpochFileVersion.load(ordering: .acquiring) }
 
     /// Replaces the epoch file, unless it already has a newer version.
     ///
     /// On a full disk the file is emptied instead, and recovery derives the epochs from the batches.
     func writeEpochs(_ bytes: [UInt8], version: UInt64) throws(FileError) {
         try state.withLock { state throws(FileError) in
-            guard let path = state.path, version > writtenEpochs else { return }
+            guard let path = state.path, version > epochFileVersion else { return }
             try makeDurable(&state)
-            state.staged = nil
-            state.installed = nil
+            state.stagedEpochVersion = nil
+            state.installedEpochVersion = nil
             do throws(FileError) {
                 try fileSystem.replaceFile(EpochCache.fileName, in: path, with: bytes)
-                newestEpochs.store(version, ordering: .releasing)
+                durableEpochFileVersion.store(version, ordering: .releasing)
             } catch {
-                try emptyEpochs(in: path, insteadOf: error)
+                try truncateEpochFile(in: path, insteadOf: error)
             }
         }
     }
 
     /// Durably empties the epoch file on a full disk, because stale epochs would be applied to newer records.
-    private func emptyEpochs(
+    private func truncateEpochFile(
         in path: String, insteadOf failure: FileError
     ) throws(FileError) {
         guard failure.isOutOfSpace, !failure.isFailedSync else { throw failure }
@@ -100,18 +100,18 @@ final class LogFolder: Sendable {
     /// Returns false if the file has a newer version or the disk is full, as with `writeEpochs`.
     func stageEpochs(_ bytes: [UInt8], version: UInt64) throws(FileError) -> Bool {
         try state.withLock { state throws(FileError) in
-            guard let path = state.path, version > writtenEpochs else { return false }
-            state.staged = nil
-            let temporary = "\(path)/\(Self.stagedEpochs)"
+            guard let path = state.path, version > epochFileVersion else { return false }
+            state.stagedEpochVersion = nil
+            let temporary = "\(path)/\(Self.stagedEpochFileName)"
             do throws(FileError) {
                 let file = try fileSystem.open(temporary, .create)
                 try file.write(array: bytes, at: 0)
             } catch {
                 try? fileSystem.remove(temporary)
-                try emptyEpochs(in: path, insteadOf: error)
+                try truncateEpochFile(in: path, insteadOf: error)
                 return false
             }
-            state.staged = version
+            state.stagedEpochVersion = version
             return true
         }
     }
@@ -120,13 +120,15 @@ final class LogFolder: Sendable {
     func installEpochs() throws(FileError) {
         try state.withLock { state throws(FileError) in
             // The log was deleted meanwhile, or has written a newer version itself.
-            guard let path = state.path, let staged = state.staged else { return }
-            state.staged = nil
+            guard let path = state.path, let stagedEpochVersion = state.stagedEpochVersion else {
+                return
+            }
+            state.stagedEpochVersion = nil
             // The volume sync covered the folder and its contents.
             state.isDurable = true
             try fileSystem.rename(
-                "\(path)/\(Self.stagedEpochs)", to: "\(path)/\(EpochCache.fileName)")
-            state.installed = staged
+                "\(path)/\(Self.stagedEpochFileName)", to: "\(path)/\(EpochCache.fileName)")
+            state.installedEpochVersion = stagedEpochVersion
         }
     }
 
@@ -134,13 +136,14 @@ final class LogFolder: Sendable {
     func markSynced() {
         state.withLock { state in
             state.isDurable = true
-            guard let installed = state.installed else { return }
-            state.installed = nil
-            newestEpochs.store(max(writtenEpochs, installed), ordering: .releasing)
+            guard let installedEpochVersion = state.installedEpochVersion else { return }
+            state.installedEpochVersion = nil
+            durableEpochFileVersion.store(
+                max(epochFileVersion, installedEpochVersion), ordering: .releasing)
         }
     }
 
-    private static let stagedEpochs = "\(EpochCache.fileName).tmp"
+    private static let stagedEpochFileName = "\(EpochCache.fileName).tmp"
 
     /// Whether the folder is on `volume`, which must be the same in every call.
     func isOn(_ volume: any Volume) -> Bool {

@@ -71,10 +71,10 @@ struct LogTable {
     /// Drops a closed log's summary after its files have changed.
     mutating func forgetClosedLog(_ folder: String) {
         switch self[folder].phase {
-        case .inherited: setPhase(.inherited(nil), of: folder)
+        case .cleanShutdown: setPhase(.cleanShutdown(nil), of: folder)
         case .closed(let generation, _):
             setPhase(.closed(generation: generation, nil), of: folder)
-        case .absent, .abandoned, .open, .arrived, .unchecked: break
+        case .absent, .uncleanShutdown, .open, .movedIn, .unchecked: break
         }
     }
 

@@ -165,7 +165,7 @@ package struct MetaProperties: Hashable, Sendable {
             throw .failed(path: temporary, doing: "create", code: errno)
         }
         var failure: MetaPropertiesError?
-        var rest = Self.checksum.file(text)[...]
+        var rest = Self.checksum.appending(to: text)[...]
         while failure == nil, !rest.isEmpty {
             let count = rest.withUnsafeBytes {
                 Glibc.write(descriptor, $0.baseAddress, $0.count)
@@ -253,11 +253,11 @@ extension MetaPropertiesError: CustomStringConvertible {
             "\(path) is corrupt (\(reason.prefix(60))); run `millrace storage restore` with this node's "
                 + "configuration to recreate it"
         case .failed(let path, let doing, let code):
-            "can't \(doing) \(path): \(systemMessage(code)); \(Self.fix(code))"
+            "can't \(doing) \(path): \(systemMessage(code)); \(Self.remedy(code))"
         }
     }
 
-    private static func fix(_ code: Int32) -> String {
+    private static func remedy(_ code: Int32) -> String {
         switch code {
         case EACCES, EPERM: "give this user write permission, or use another directory"
         case EROFS: "mount the file system for writing, or use another directory"

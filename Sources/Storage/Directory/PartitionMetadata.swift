@@ -24,7 +24,7 @@ struct PartitionMetadata: Equatable {
         if brokerEpoch != .none { text += "broker_epoch: \(brokerEpoch)\n" }
         if moves > 0 { text += "moves: \(moves)\n" }
         if let folder { text += "folder: \(folder)\n" }
-        return Self.checksum.file(text)
+        return Self.checksum.appending(to: text)
     }
 
     init?(decoding bytes: [UInt8]) {
@@ -33,7 +33,7 @@ struct PartitionMetadata: Equatable {
     }
 
     /// Returns the metadata and whether a checksum verified it, or `nil` if the file is invalid.
-    private static func read(_ bytes: [UInt8]) -> (metadata: PartitionMetadata, isProven: Bool)? {
+    private static func read(_ bytes: [UInt8]) -> (metadata: PartitionMetadata, isVerified: Bool)? {
         guard let (content, isChecked) = checksum.content(of: bytes) else { return nil }
         let lines = String(decoding: content, as: UTF8.self).split(separator: "\n")
         func value(_ key: String) -> Substring? {

@@ -8,7 +8,7 @@ struct ChecksumLine {
     let key: String
 
     /// Returns `text` followed by its checksum line.
-    func file(_ text: String) -> [UInt8] {
+    func appending(to text: String) -> [UInt8] {
         let bytes = Array(text.utf8)
         return bytes + Array("\(key)\(Self.checksum(bytes[...]))\n".utf8)
     }

@@ -130,8 +130,8 @@ private final class FencedFile: File {
         try system.writing(path) { () throws(FileError) in try base.allocate(size) }
     }
 
-    func writeOut(_ range: Range<Int>, waits: Bool) throws(FileError) {
-        try system.writing(path) { () throws(FileError) in try base.writeOut(range, waits: waits) }
+    func writeBack(_ range: Range<Int>, waits: Bool) throws(FileError) {
+        try system.writing(path) { () throws(FileError) in try base.writeBack(range, waits: waits) }
     }
 
     func syncData() throws(FileError) {

@@ -50,7 +50,7 @@ package final class FileHandles: Sendable {
             var tries = 32
             while state.entries.count >= limit, tries > 0 {
                 tries -= 1
-                closeOne(&state)
+                advanceClockHand(&state)
             }
             state.entries.append(Entry(file: file))
             guard state.entries.count > limit, !state.isSyncing else { return false }
@@ -61,7 +61,7 @@ package final class FileHandles: Sendable {
     }
 
     /// Advances the clock hand by one file, closing it if it is durable and was not used recently.
-    private func closeOne(_ state: inout State) {
+    private func advanceClockHand(_ state: inout State) {
         guard !state.entries.isEmpty else { return }
         if state.hand >= state.entries.count { state.hand = 0 }
         let file = state.entries[state.hand].file
@@ -77,19 +77,21 @@ package final class FileHandles: Sendable {
     fileprivate func evictFiles() {
         state.withLock { state in
             let count = state.entries.count
-            for _ in 0..<(count * 2) where state.entries.count + 64 > count { closeOne(&state) }
+            for _ in 0..<(count * 2) where state.entries.count + 64 > count {
+                advanceClockHand(&state)
+            }
         }
     }
 
     /// Starts a thread that syncs files so that they can be closed.
     private func startSyncing() {
-        guard let thread = SystemThread(name: "file-sync", { self.syncSome() }) else {
+        guard let thread = SystemThread(name: "file-sync", { self.syncEvictionCandidates() }) else {
             return state.withLock { $0.isSyncing = false }
         }
         thread.detach()
     }
 
-    private func syncSome() {
+    private func syncEvictionCandidates() {
         // Close a few extra files, so that the next open does not start another thread.
         let target = limit - limit / 8
         var madeProgress = true
@@ -323,9 +325,9 @@ private final class LimitedFile: File {
         try open().file.allocate(size)
     }
 
-    func writeOut(_ range: Range<Int>, waits: Bool) throws(FileError) {
+    func writeBack(_ range: Range<Int>, waits: Bool) throws(FileError) {
         // A closed file has nothing to write, and may have been removed since.
-        try state.withLock { $0.file }?.writeOut(range, waits: waits)
+        try state.withLock { $0.file }?.writeBack(range, waits: waits)
     }
 
     func syncData() throws(FileError) {

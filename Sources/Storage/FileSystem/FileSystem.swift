@@ -93,7 +93,7 @@ package protocol File: AnyObject, Sendable {
     ///
     /// This makes nothing durable, but writing in chunks keeps the disk's queue short for other writers. An error
     /// counts as a failed sync, because `syncData` may not report it again.
-    func writeOut(_ range: Range<Int>, waits: Bool) throws(FileError)
+    func writeBack(_ range: Range<Int>, waits: Bool) throws(FileError)
     /// Makes the file's data durable, with the metadata needed to read it (`fdatasync`).
     func syncData() throws(FileError)
     /// Makes the file's data and metadata durable (`fsync`).
@@ -113,7 +113,7 @@ extension File {
 
     package func allocate(_ size: Int) throws(FileError) {}
 
-    package func writeOut(_ range: Range<Int>, waits: Bool) throws(FileError) {}
+    package func writeBack(_ range: Range<Int>, waits: Bool) throws(FileError) {}
 
     package func dropCache() {}
 

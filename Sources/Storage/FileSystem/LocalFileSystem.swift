@@ -20,7 +20,7 @@ package struct LocalFileSystem: FileSystem {
             case .readWrite: O_RDWR
             case .create: O_RDWR | O_CREAT | O_TRUNC
             }
-        let descriptor = try call(mode == .create ? .create : .open, path) {
+        let descriptor = try systemCall(mode == .create ? .create : .open, path) {
             Glibc.open(path, flags | O_CLOEXEC, 0o644)
         }
         return LocalFile(descriptor: descriptor, path: path)
@@ -85,7 +85,7 @@ package struct LocalFileSystem: FileSystem {
     }
 
     package func rename(_ path: String, to newPath: String) throws(FileError) {
-        try call(.rename, path) { Glibc.rename(path, newPath) }
+        try systemCall(.rename, path) { Glibc.rename(path, newPath) }
     }
 
     package func remove(_ path: String) throws(FileError) {
@@ -95,15 +95,15 @@ package struct LocalFileSystem: FileSystem {
     }
 
     package func removeDirectory(_ path: String) throws(FileError) {
-        try call(.remove, path) { rmdir(path) }
+        try systemCall(.remove, path) { rmdir(path) }
     }
 
     package func syncDirectory(_ path: String) throws(FileError) {
-        let descriptor = try call(.open, path) {
+        let descriptor = try systemCall(.open, path) {
             Glibc.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         }
         defer { close(descriptor) }
-        try call(.sync, path) { fsync(descriptor) }
+        try systemCall(.sync, path) { fsync(descriptor) }
     }
 
     package func space(at path: String) throws(FileError) -> FileSystemSpace? {
@@ -133,7 +133,7 @@ package struct LocalFileSystem: FileSystem {
     }
 
     package func lock(_ path: String) throws(FileError) -> (any FileLock)? {
-        let descriptor = try call(.open, path) {
+        let descriptor = try systemCall(.open, path) {
             Glibc.open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
         }
         while flock(descriptor, LOCK_EX | LOCK_NB) != 0 {
@@ -149,7 +149,7 @@ package struct LocalFileSystem: FileSystem {
 
 /// Retries `body` on EINTR.
 @discardableResult
-private func call<T: SignedInteger>(
+private func systemCall<T: SignedInteger>(
     _ operation: FileError.Operation, _ path: String, _ body: () -> T
 ) throws(FileError) -> T {
     while true {
@@ -202,7 +202,7 @@ private final class LocalFile: File {
 
     func size() throws(FileError) -> Int {
         var status = stat()
-        try call(.stat, path) { fstat(descriptor, &status) }
+        try systemCall(.stat, path) { fstat(descriptor, &status) }
         return Int(status.st_size)
     }
 
@@ -211,7 +211,7 @@ private final class LocalFile: File {
     ) throws(FileError) -> Int {
         var done = 0
         while done < buffer.count {
-            let count = try call(.read, path) {
+            let count = try systemCall(.read, path) {
                 pread(
                     descriptor, buffer.baseAddress?.advanced(by: done), buffer.count - done,
                     off_t(position + done))
@@ -253,7 +253,7 @@ private final class LocalFile: File {
     func write(_ bytes: UnsafeRawBufferPointer, at position: Int) throws(FileError) {
         var done = 0
         while done < bytes.count {
-            let count = try call(.write, path) {
+            let count = try systemCall(.write, path) {
                 pwrite(
                     descriptor, bytes.baseAddress?.advanced(by: done), bytes.count - done,
                     off_t(position + done))
@@ -265,7 +265,7 @@ private final class LocalFile: File {
     }
 
     func truncate(to size: Int) throws(FileError) {
-        try call(.truncate, path) { ftruncate(descriptor, off_t(size)) }
+        try systemCall(.truncate, path) { ftruncate(descriptor, off_t(size)) }
     }
 
     func reserve(_ range: Range<Int>) {
@@ -284,7 +284,7 @@ private final class LocalFile: File {
         }
     }
 
-    func writeOut(_ range: Range<Int>, waits: Bool) throws(FileError) {
+    func writeBack(_ range: Range<Int>, waits: Bool) throws(FileError) {
         let (waitBefore, write, waitAfter): (UInt32, UInt32, UInt32) = (1, 2, 4)
         let flags = waits ? waitBefore | write | waitAfter : write
         while sync_file_range(descriptor, off_t(range.lowerBound), off_t(range.count), flags) != 0 {
@@ -298,11 +298,11 @@ private final class LocalFile: File {
     }
 
     func syncData() throws(FileError) {
-        try call(.sync, path) { fdatasync(descriptor) }
+        try systemCall(.sync, path) { fdatasync(descriptor) }
     }
 
     func sync() throws(FileError) {
-        try call(.sync, path) { fsync(descriptor) }
+        try systemCall(.sync, path) { fsync(descriptor) }
     }
 
     func dropCache() {

@@ -39,7 +39,7 @@ package struct SpaceReserve: Sendable {
         if wasFull { try fileSystem.remove(path) }
         guard let space = try fileSystem.space(at: directory) else {
             if !wasFull { return true }
-            return try make(1 << 20)
+            return try createReserve(1 << 20)
         }
         let limits = Limits(total: space.total)
         if !wasFull, let size = try fileSystem.size(of: path) {
@@ -54,10 +54,10 @@ package struct SpaceReserve: Sendable {
         }
         let needed = wasFull ? limits.resumeFree : limits.reserve + limits.minFree
         guard space.free >= needed else { return false }
-        return try make(limits.reserve)
+        return try createReserve(limits.reserve)
     }
 
-    private func make(_ size: Int) throws(FileError) -> Bool {
+    private func createReserve(_ size: Int) throws(FileError) -> Bool {
         do throws(FileError) {
             try fileSystem.open(path, .create).allocate(size)
             return true

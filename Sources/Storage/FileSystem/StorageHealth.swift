@@ -6,7 +6,7 @@ import Synchronization
 /// a later successful sync proves nothing. A reopened directory has a new instance.
 package final class StorageHealth: Sendable {
     private let isFailed = Atomic<Bool>(false)
-    private let isFinal = Atomic<Bool>(false)
+    private let isRestartRequired = Atomic<Bool>(false)
     private let state = Mutex<(failure: LogError?, observers: [@Sendable (LogError) -> Void])>(
         (nil, []))
 
@@ -24,11 +24,11 @@ package final class StorageHealth: Sendable {
     }
 
     /// Whether this process must not open the directory again.
-    package var needsRestart: Bool { isFinal.load(ordering: .acquiring) }
+    package var needsRestart: Bool { isRestartRequired.load(ordering: .acquiring) }
 
     /// Takes the directory offline; only the first reason is kept.
     package func fail(_ reason: String, needsRestart: Bool = false) {
-        if needsRestart { isFinal.store(true, ordering: .releasing) }
+        if needsRestart { isRestartRequired.store(true, ordering: .releasing) }
         let observers = state.withLock { state -> [@Sendable (LogError) -> Void] in
             guard state.failure == nil else { return [] }
             state.failure = .offline(reason)
@@ -47,7 +47,7 @@ package final class StorageHealth: Sendable {
     }
 
     /// Runs `body`, wrapping its error in `LogError` and taking the directory offline after a failed sync.
-    func watch<T>(_ body: () throws(FileError) -> T) throws(LogError) -> T {
+    func performIO<T>(_ body: () throws(FileError) -> T) throws(LogError) -> T {
         do throws(FileError) {
             return try body()
         } catch {

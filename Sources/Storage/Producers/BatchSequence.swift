@@ -4,13 +4,13 @@ import Records
 
 /// The position of a batch in a segment file, and the offset that the batch is expected to have.
 struct BatchLocation: Sendable, Equatable {
-    enum Known: Sendable, Equatable {
+    enum ExpectedOffset: Sendable, Equatable {
         case baseOffset(Offset)
         case lastOffset(Offset)
     }
 
     var position: Int
-    var known: Known
+    var expected: ExpectedOffset
 }
 
 /// Validates each batch against the preceding batches and the log's leader epochs.
@@ -18,13 +18,13 @@ struct BatchLocation: Sendable, Equatable {
 /// A batch's checksum covers neither its base offset nor its leader epoch, which the leader assigns. Readers therefore
 /// check that offsets are contiguous and that the epoch matches the epoch cache.
 struct BatchSequence: Sendable {
-    private var next: BatchLocation.Known
+    private var next: BatchLocation.ExpectedOffset
     /// `nil` if epochs are not validated.
     private let epochs: EpochCache?
 
     /// - Parameter epochs: the epochs of all records from its first entry on.
     init(at location: BatchLocation, epochs: EpochCache? = nil) {
-        next = location.known
+        next = location.expected
         self.epochs = epochs
     }
 

@@ -105,7 +105,7 @@ extension Log {
         try rebuild.run(&producers.snapshots, indexes: &indexes, noProducersFrom: .max)
         if producers.states.end > logEndOffset { producers.states = rebuild.states }
         guard var indexes else { return }
-        indexes.alignFiles(found: producers.transactions.summaries.map(\.segment))
+        indexes.reconcileFiles(found: producers.transactions.summaries.map(\.segment))
         producers.transactions = indexes
         // The snapshots that referred to the corrupt file were removed.
         writeProducerSnapshot(at: logEndOffset)
@@ -167,7 +167,7 @@ extension Log {
     /// Persists producer state so that the next start need not read batches.
     func closeProducers() {
         guard config.tracksProducers, !producers.isEmpty else { return }
-        producers.transactions.writeOutstanding()
+        producers.transactions.retryFailedWrites()
         writeProducerSnapshot(at: logEndOffset)
     }
 
@@ -189,7 +189,7 @@ extension Log {
     }
 
     /// Clears producer state after a full truncation, which has already removed the snapshots.
-    func forgetProducers() {
+    func clearProducerState() {
         producers.transactions.removeAll(before: .max)
         producers.states.removeAll()
     }

@@ -22,7 +22,7 @@ struct LogProducers {
 
 extension LogRecovery {
     /// Loads producer state from a snapshot and the batches after it.
-    mutating func findProducers() throws(LogError) {
+    mutating func recoverProducerState() throws(LogError) {
         var found = LogProducers(directory: directory, fileSystem: fileSystem)
         defer { producers = found }
         guard config.tracksProducers else { return }
@@ -41,7 +41,7 @@ extension LogRecovery {
         found.states.forgetEndedTransactions(highWatermark: checkpoint.highWatermark)
         report.producersReplayedFrom = rebuild.replayedFrom
         if var indexes {
-            indexes.alignFiles(
+            indexes.reconcileFiles(
                 found: producerFiles.filter { $0.hasSuffix(TransactionIndexes.suffix) }
                     .compactMap { SegmentName($0)?.baseOffset })
             found.transactions = indexes

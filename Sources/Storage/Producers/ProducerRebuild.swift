@@ -117,7 +117,7 @@ struct ProducerRebuild {
             var marker: TransactionMarker?
             if header.isControl, header.totalSize <= Self.maxMarkerBytes {
                 marker = TransactionMarker(
-                    ofBatch: try SegmentReader(segment, waits: true)
+                    ofBatch: try SegmentReader(segment, mayBlock: true)
                         .bytes(at: position, count: header.totalSize))
             }
             if let aborted = states.apply(header, marker: marker) {

@@ -131,7 +131,7 @@ struct TransactionIndexes {
     }
 
     /// Retries the failed writes.
-    mutating func writeOutstanding() {
+    mutating func retryFailedWrites() {
         for number in indexes.indices where !indexes[number].isWritten { write(number) }
     }
 
@@ -206,7 +206,7 @@ struct TransactionIndexes {
     /// Makes the files match the in-memory indexes after a rebuild.
     ///
     /// - Parameter found: the segments that have index files.
-    mutating func alignFiles(found: [Offset]) {
+    mutating func reconcileFiles(found: [Offset]) {
         let kept = Set(indexes.map(\.summary.segment))
         for segment in found where !kept.contains(segment) {
             try? fileSystem.remove(path(segment))

@@ -13,9 +13,9 @@ struct EpochScan {
         var batchCount: Int
     }
 
-    /// The file's epochs below `knownEnd`; empty without a checksummed file.
+    /// The file's epochs below `storedEpochsEnd`; empty without a checksummed file.
     private let known: EpochCache
-    private let knownEnd: Offset
+    private let storedEpochsEnd: Offset
     private var runs: [Run] = []
     private var contradictions = 0
 
@@ -23,11 +23,11 @@ struct EpochScan {
         var known = known
         known.truncate(to: end)
         self.known = known
-        knownEnd = end
+        storedEpochsEnd = end
     }
 
     mutating func record(_ header: RecordBatchHeader) {
-        if header.lastOffset < knownEnd {
+        if header.lastOffset < storedEpochsEnd {
             let epoch = known.epoch(at: header.lastOffset)
             if epoch != .none, epoch != header.leaderEpoch { contradictions += 1 }
         }
@@ -54,12 +54,12 @@ struct EpochScan {
     }
 
     /// Whether the epoch file belongs to another log.
-    var isFileForeign: Bool { contradictions > 1 }
+    var isFileFromOtherLog: Bool { contradictions > 1 }
 
     /// The epochs of all records, ignoring outliers.
     var epochs: EpochCache {
-        var epochs = isFileForeign ? EpochCache() : known
-        let end = epochs.entries.isEmpty ? 0 : knownEnd
+        var epochs = isFileFromOtherLog ? EpochCache() : known
+        let end = epochs.entries.isEmpty ? 0 : storedEpochsEnd
         for run in runs where run.startOffset >= end {
             epochs.assign(run.epoch, startOffset: run.startOffset)
         }

@@ -12,7 +12,7 @@ extension Log {
         unavailableReason = .corrupt(at: offset)
         // A crash while the marker is rewritten would leave it empty.
         guard !isMarked else { return }
-        try health.watch { () throws(FileError) in
+        try health.performIO { () throws(FileError) in
             try CorruptionMarker(logEndOffset: logEndOffset).write(in: directory, fileSystem)
         }
     }
@@ -20,7 +20,7 @@ extension Log {
     /// Returns the log to service after a full check has found no corruption.
     package func markHealthy() throws(LogError) {
         guard case .corrupt? = unavailableReason else { return }
-        try health.watch { () throws(FileError) in
+        try health.performIO { () throws(FileError) in
             try CorruptionMarker.remove(in: directory, fileSystem)
         }
         unavailableReason = nil

@@ -131,8 +131,8 @@ package struct LogInspection {
             // The end of a corrupt segment is unknown.
             expected = try inspectSegment(path, at: segment, of: folder, &epochs)
         }
-        if let end = expected, end < checkpoint.floor {
-            report(folder, "ends at offset \(end), but \(checkpoint.floor) was durable")
+        if let end = expected, end < checkpoint.minLogEndOffset {
+            report(folder, "ends at offset \(end), but \(checkpoint.minLogEndOffset) was durable")
         }
         if let start = checkpoint.logStartOffset,
             let first = segments.first.flatMap({ SegmentName($0) }),
@@ -152,8 +152,8 @@ package struct LogInspection {
     ) throws(LogError) -> Offset? {
         segmentCount += 1
         var end = name.baseOffset
-        let interval = try indexInterval(folder, name)
-        var index = SegmentIndex(baseOffset: name.baseOffset, interval: interval ?? 4_096)
+        let indexInterval = try storedIndexInterval(folder, name)
+        var index = SegmentIndex(baseOffset: name.baseOffset, indexInterval: indexInterval ?? 4_096)
         do throws(LogError) {
             var reader = try SegmentFileReader(path, fileSystem: fileSystem)
             byteCount += reader.size
@@ -182,7 +182,7 @@ package struct LogInspection {
                 index.add(header, at: batch.position)
                 end = header.nextOffset
             }
-            try inspectIndex(index, interval, folder, name, size: reader.size)
+            try inspectIndex(index, indexInterval, folder, name, size: reader.size)
             return end
         } catch {
             guard case .corruptBatch(_, let position, let cause) = error else { throw error }
@@ -193,15 +193,15 @@ package struct LogInspection {
 
     // MARK: Auxiliary files
 
-    private func indexInterval(
+    private func storedIndexInterval(
         _ folder: String, _ name: SegmentName
     ) throws(LogError) -> Int? {
         for file in [name.offsetIndex, name.timeIndex] {
             let bytes = try io { () throws(FileError) in
                 try fileSystem.readFile("\(folder)/\(file)")
             }
-            if let interval = bytes.flatMap({ SegmentIndex.interval(ofFile: $0) }) {
-                return interval
+            if let indexInterval = bytes.flatMap({ SegmentIndex.indexInterval(ofFile: $0) }) {
+                return indexInterval
             }
         }
         return nil
@@ -209,7 +209,8 @@ package struct LogInspection {
 
     /// A missing or stale index is not a finding, because it is rebuilt.
     private mutating func inspectIndex(
-        _ index: SegmentIndex, _ interval: Int?, _ folder: String, _ name: SegmentName, size: Int
+        _ index: SegmentIndex, _ indexInterval: Int?, _ folder: String, _ name: SegmentName,
+        size: Int
     ) throws(LogError) {
         let expected = index.encoded(segmentSize: size)
         for (file, right) in [
@@ -220,7 +221,7 @@ package struct LogInspection {
                 let bytes = try io({ () throws(FileError) in try fileSystem.readFile(path) }),
                 !bytes.isEmpty
             else { continue }
-            if SegmentIndex.interval(ofFile: bytes) == nil {
+            if SegmentIndex.indexInterval(ofFile: bytes) == nil {
                 report(path, "is corrupt; it is rebuilt when the log is opened")
             } else if SegmentIndex.segmentSize(ofFile: bytes) == size, bytes != right {
                 report(path, "does not match its segment; remove it to have it rebuilt")
@@ -252,21 +253,21 @@ package struct LogInspection {
 
 extension SegmentIndex {
     /// Returns the footer of an index file, or `nil` on a checksum mismatch.
-    private static func footer(of bytes: [UInt8]) -> (size: Int, interval: Int)? {
+    private static func footer(of bytes: [UInt8]) -> (size: Int, indexInterval: Int)? {
         guard bytes.count >= 40 else { return nil }
         let crc = bytes.withUnsafeBytes {
             CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0.dropLast(4)))
         }
         var footer = ByteBuffer(bytes: bytes.suffix(40))
         guard
-            let (_, _, size, interval, _, stored) = footer.readMultipleIntegers(
+            let (_, _, size, indexInterval, _, stored) = footer.readMultipleIntegers(
                 as: (UInt32, Int64, Int64, Int64, Int64, UInt32).self),
-            stored == crc, size >= 0, (1...1 << 30).contains(interval)
+            stored == crc, size >= 0, (1...1 << 30).contains(indexInterval)
         else { return nil }
-        return (Int(size), Int(interval))
+        return (Int(size), Int(indexInterval))
     }
 
-    static func interval(ofFile bytes: [UInt8]) -> Int? { footer(of: bytes)?.interval }
+    static func indexInterval(ofFile bytes: [UInt8]) -> Int? { footer(of: bytes)?.indexInterval }
     static func segmentSize(ofFile bytes: [UInt8]) -> Int? { footer(of: bytes)?.size }
 }
 
@@ -283,7 +284,7 @@ package enum IndexFile {
         guard let bytes = try io({ () throws(FileError) in try fileSystem.readFile(path) }) else {
             throw .unexpectedFile(path, reason: "it is missing or too large")
         }
-        guard SegmentIndex.interval(ofFile: bytes) != nil else {
+        guard SegmentIndex.indexInterval(ofFile: bytes) != nil else {
             throw .unexpectedFile(path, reason: "it is corrupt, and is rebuilt when needed")
         }
         var buffer = ByteBuffer(bytes: bytes.dropLast(40))

@@ -6,13 +6,15 @@ extension LogRecovery {
     /// Derives the epochs from the epoch file and the headers of the batches that it may not cover.
     ///
     /// - Parameter isClean: whether the file was written after the last batch.
-    mutating func findEpochs(isClean: Bool) throws(LogError) {
+    mutating func recoverEpochs(isClean: Bool) throws(LogError) {
         let bytes = try? fileSystem.readFile("\(directory)/\(EpochCache.fileName)")
         storedEpochs = bytes.flatMap { EpochCache(decoding: $0) }
         var known = storedEpochs
         // A log's own file covers all its records. With another, the first batches would have no epoch.
-        if known?.entries.first?.startOffset ?? .max > knownStart { known = nil }
-        if let bytes, let file = known, !CheckpointText.hasChecksum(bytes), try !fits(file) {
+        if known?.entries.first?.startOffset ?? .max > retainedStartOffset { known = nil }
+        if let bytes, let file = known, !CheckpointText.hasChecksum(bytes),
+            try !matchesBatches(file)
+        {
             known = nil
         }
         if isClean, let known {
@@ -20,8 +22,8 @@ extension LogRecovery {
             return
         }
         var scan = EpochScan(known: known ?? EpochCache(), below: checkpoint.recoveryPoint)
-        try scanHeaders(segments[(known == nil ? 0 : firstToCheck)...], in: &scan)
-        if scan.isFileForeign {
+        try scanHeaders(segments[(known == nil ? 0 : firstSegmentToCheck)...], in: &scan)
+        if scan.isFileFromOtherLog {
             known = nil
             scan = EpochScan()
             try scanHeaders(segments[...], in: &scan)
@@ -31,7 +33,7 @@ extension LogRecovery {
     }
 
     /// Trims the epochs to the recovered log.
-    mutating func finishEpochs() {
+    mutating func trimEpochs() {
         // Epochs past the end are lost or empty, and no longer have a leader.
         if report.outcome != .trusted { epochs.truncate(to: logEndOffset) }
         epochs.advanceStart(to: logStartOffset)
@@ -43,7 +45,7 @@ extension LogRecovery {
         report.rebuiltEpochs = stored != epochs && (hasEpochFile || !epochs.entries.isEmpty)
     }
 
-    private var knownStart: Offset {
+    private var retainedStartOffset: Offset {
         max(checkpoint.logStartOffset ?? 0, segments.first?.baseOffset ?? 0)
     }
 
@@ -65,7 +67,7 @@ extension LogRecovery {
             } catch {
                 // S15: epochs collected around a failed read are incomplete. Only a recovery that checks every segment,
                 // and ends the log at this position, may use them.
-                guard locatesUnreadable, error.isUnreadable else { throw error }
+                guard stopsAtUnreadableBatch, error.isUnreadable else { throw error }
                 failedReads[segment.baseOffset] = SegmentWalk.FailedRead(
                     position: end, error: error)
             }
@@ -75,11 +77,11 @@ extension LogRecovery {
     /// Whether an epoch file without a checksum matches the batches.
     ///
     /// Epochs never fall along a log, so checking the batches on both sides of each boundary suffices.
-    private func fits(_ cache: EpochCache) throws(LogError) -> Bool {
+    private func matchesBatches(_ cache: EpochCache) throws(LogError) -> Bool {
         var before = LeaderEpoch.none
         for entry in cache.entries {
             let start = entry.startOffset
-            if start > knownStart {
+            if start > retainedStartOffset {
                 guard let batch = try batch(with: start + -1), batch.nextOffset == start,
                     batch.leaderEpoch == before
                 else { return false }

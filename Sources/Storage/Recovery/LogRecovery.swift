@@ -16,7 +16,7 @@ struct LogRecovery {
     ///
     /// S15: neither case draws a conclusion from a failed read. Nothing is truncated, and neither the corruption marker
     /// nor the epoch file is written, so the next recovery starts from the same facts.
-    var locatesUnreadable = false
+    var stopsAtUnreadableBatch = false
 
     // Results.
     var report = RecoveryReport()
@@ -29,7 +29,7 @@ struct LogRecovery {
     private(set) var quarantinedSegments: [SegmentName] = []
 
     /// The suffix of the empty segment that replaces all others in a full truncation.
-    static let restartSuffix = ".anew"
+    static let fullTruncationSuffix = ".anew"
 
     /// Whether the checkpointed log start offset is above the log end, and must be cleared before the log grows.
     private(set) var isLogStartInvalid = false
@@ -70,17 +70,17 @@ struct LogRecovery {
 
     mutating func run(closed: ClosedLog? = nil) throws(LogError) {
         if isNew { return try startEmptyLog(at: 0) }
-        if isClean, let closed, try restore(closed) { return try findProducers() }
+        if isClean, let closed, try restore(closed) { return try recoverProducerState() }
         try collectFiles()
         let firstBase = segments.first?.baseOffset ?? checkpoint.logStartOffset ?? 0
         if segments.isEmpty {
             try startEmptyLog(at: firstBase)
-        } else if isClean, !hasCorruptionMarker, try openTrusted() {
+        } else if isClean, !hasCorruptionMarker, try openAfterCleanShutdown() {
             report.outcome = .trusted
         } else {
             findUntrimmedSegment()
             try dropCaches()
-            try findEpochs(isClean: false)
+            try recoverEpochs(isClean: false)
             try checkSegments()
             if let checkpointed = checkpoint.logStartOffset, checkpointed > logEndOffset,
                 !report.isCorrupt
@@ -88,14 +88,14 @@ struct LogRecovery {
                 // No log starts above its durable end, so the checkpoint is wrong and the records below it are live.
                 checkpoint.logStartOffset = nil
                 isLogStartInvalid = true
-                try findEpochs(isClean: false)
+                try recoverEpochs(isClean: false)
                 try checkSegments()
             }
         }
         findLogStart(firstBase: firstBase)
         try removeObsoleteSegments()
-        finishEpochs()
-        try findProducers()
+        trimEpochs()
+        try recoverProducerState()
         guard report.isCorrupt != hasCorruptionMarker, report.readError == nil else { return }
         try io { () throws(FileError) in
             if hasCorruptionMarker {
@@ -110,7 +110,7 @@ struct LogRecovery {
 
     private mutating func collectFiles() throws(LogError) {
         try io { () throws(FileError) in try fileSystem.makeDirectories(directory) }
-        let names = try finishChanges()
+        let names = try finishInterruptedOperations()
         var bases: [SegmentName] = []
         for name in names where name.hasSuffix(".log") {
             guard let segment = SegmentName(name) else {
@@ -126,7 +126,7 @@ struct LogRecovery {
                     corruptionMarker = try CorruptionMarker(readingIn: directory, fileSystem)
                 } catch {
                     // A bad sector in the marker must not prevent the repair that it asks for.
-                    guard locatesUnreadable, error.isUnreadable else { throw .io(error) }
+                    guard stopsAtUnreadableBatch, error.isUnreadable else { throw .io(error) }
                     corruptionMarker = CorruptionMarker(logEndOffset: .max)
                 }
             }
@@ -151,12 +151,12 @@ struct LogRecovery {
                 Segment(
                     baseOffset: segment.baseOffset, directory: directory, size: size ?? 0,
                     durableSize: size ?? 0, fileSystem: fileSystem,
-                    interval: config.indexIntervalBytes))
+                    indexInterval: config.indexIntervalBytes))
         }
     }
 
     /// Completes interrupted swaps and full truncations, and returns the resulting file names.
-    private mutating func finishChanges() throws(LogError) -> [String] {
+    private mutating func finishInterruptedOperations() throws(LogError) -> [String] {
         var names = try listFiles()
         if names.contains(where: { $0.hasSuffix(".swap") }) {
             let removed = try io { () throws(FileError) in
@@ -165,7 +165,9 @@ struct LogRecovery {
             report.removedFiles += removed
             names = try listFiles()
         }
-        guard names.contains(where: { $0.hasSuffix(Self.restartSuffix) }) else { return names }
+        guard names.contains(where: { $0.hasSuffix(Self.fullTruncationSuffix) }) else {
+            return names
+        }
         try finishFullTruncation(names)
         return try listFiles()
     }
@@ -176,7 +178,7 @@ struct LogRecovery {
 
     /// Completes an interrupted full truncation if it was committed, and rolls it back otherwise.
     private mutating func finishFullTruncation(_ names: [String]) throws(LogError) {
-        let prepared = names.filter { $0.hasSuffix(".log\(Self.restartSuffix)") }
+        let prepared = names.filter { $0.hasSuffix(".log\(Self.fullTruncationSuffix)") }
         guard !prepared.isEmpty else { return }
         let old = names.filter { $0.hasSuffix(".log") }
         // Without other segments the new one is the log, regardless of the checkpoint.
@@ -185,7 +187,7 @@ struct LogRecovery {
         }
         try io { () throws(FileError) in
             for name in prepared
-            where name != chosen.map({ $0.log + Self.restartSuffix }) {
+            where name != chosen.map({ $0.log + Self.fullTruncationSuffix }) {
                 try fileSystem.remove("\(directory)/\(name)")
             }
             if let chosen {
@@ -193,7 +195,7 @@ struct LogRecovery {
                 // Sync first, or the next recovery could take restored old segments for the log.
                 try fileSystem.syncDirectory(directory)
                 try fileSystem.rename(
-                    "\(directory)/\(chosen.log)\(Self.restartSuffix)",
+                    "\(directory)/\(chosen.log)\(Self.fullTruncationSuffix)",
                     to: "\(directory)/\(chosen.log)")
             }
             try fileSystem.syncDirectory(directory)
@@ -206,7 +208,7 @@ struct LogRecovery {
             segments = [
                 try Segment.create(
                     baseOffset: start, directory: directory, fileSystem: fileSystem,
-                    interval: config.indexIntervalBytes)
+                    indexInterval: config.indexIntervalBytes)
             ]
             if !isNew { try fileSystem.syncDirectory(directory) }
         }
@@ -218,7 +220,7 @@ struct LogRecovery {
     /// Restores the log from its summary without reading segments; returns false if the summary does not match.
     private mutating func restore(_ closed: ClosedLog) throws(LogError) -> Bool {
         guard let first = closed.segments.first, let last = closed.segments.last,
-            closed.logEndOffset >= checkpoint.floor,
+            closed.logEndOffset >= checkpoint.minLogEndOffset,
             closed.logStartOffset == max(checkpoint.logStartOffset ?? 0, first.baseOffset)
         else { return false }
         let path = "\(directory)/\(SegmentName(last.baseOffset).log)"
@@ -228,7 +230,7 @@ struct LogRecovery {
             Segment(
                 baseOffset: segment.baseOffset, directory: directory, size: segment.size,
                 durableSize: segment.size, fileSystem: fileSystem,
-                interval: config.indexIntervalBytes)
+                indexInterval: config.indexIntervalBytes)
         }
         epochs = EpochCache(closed.epochs)
         hasEpochFile = !closed.epochs.isEmpty
@@ -246,14 +248,16 @@ struct LogRecovery {
     }
 
     /// Finds the end of the last segment; returns false if it is inconsistent with a clean shutdown.
-    private mutating func openTrusted() throws(LogError) -> Bool {
+    private mutating func openAfterCleanShutdown() throws(LogError) -> Bool {
         guard let last = segments.last else { return false }
         do throws(LogError) {
-            try findEpochs(isClean: true)
+            try recoverEpochs(isClean: true)
             var walk = SegmentWalk(last, epochs: epochs, checksCRC: false)
             walk.start = try last.loadIndex().lastLocation
             try walk.run()
-            guard walk.corruption == nil, walk.nextOffset >= checkpoint.floor else { return false }
+            guard walk.corruption == nil, walk.nextOffset >= checkpoint.minLogEndOffset else {
+                return false
+            }
             logEndOffset = walk.nextOffset
             return true
         } catch {
@@ -265,11 +269,11 @@ struct LogRecovery {
     // MARK: After an unclean shutdown
 
     /// The index of the first segment to check, normally the one with the recovery point.
-    var firstToCheck: Int {
+    var firstSegmentToCheck: Int {
         // Any segments may remain below the log start after an interrupted removal. A log marked corrupt is checked
         // from its start, because the corruption may be anywhere.
         let known = max(
-            hasCorruptionMarker || locatesUnreadable
+            hasCorruptionMarker || stopsAtUnreadableBatch
                 ? 0 : untrimmedSegment ?? checkpoint.recoveryPoint,
             checkpoint.logStartOffset ?? 0)
         return segments.lastIndex { $0.baseOffset <= known } ?? 0
@@ -288,14 +292,14 @@ struct LogRecovery {
 
     /// Drops the page cache, which after a failed sync may hold data that never reached the disk.
     private func dropCaches() throws(LogError) {
-        for segment in segments[firstToCheck...] where segment.size > 0 {
+        for segment in segments[firstSegmentToCheck...] where segment.size > 0 {
             try io { () throws(FileError) in try segment.open() }.dropCache()
         }
     }
 
     /// Verifies every batch from the first segment to check (S2), and ends the log after the last valid one (S3).
     private mutating func checkSegments() throws(LogError) {
-        let first = firstToCheck
+        let first = firstSegmentToCheck
         var expected = segments[first].baseOffset
         noProducersFrom = expected
         let logStart = checkpoint.logStartOffset ?? 0
@@ -329,10 +333,10 @@ struct LogRecovery {
                 guard error.isUnreadable else { throw .io(error) }
                 unreadable = .io(error)
             }
-            if let unreadable, !locatesUnreadable { throw unreadable }
+            if let unreadable, !stopsAtUnreadableBatch { throw unreadable }
             if isZeroFilled {
                 // The log writes zeros ahead of its batches. They are corruption only where records are known to
-                // have been: below the end in the marker, or below the floor, which `end` checks.
+                // have been: below the end in the marker, or below `minLogEndOffset`, which `end` checks.
                 if expected < corruptionMarker?.logEndOffset ?? 0 {
                     endsInZeros = isLast
                 } else {
@@ -372,7 +376,7 @@ struct LogRecovery {
         let rest = segments[(index + 1)...]
         segments.removeLast(rest.count)
         let decision = end.decision(
-            floor: checkpoint.floor, wasFoundCorrupt: hasCorruptionMarker,
+            minLogEndOffset: checkpoint.minLogEndOffset, wasFoundCorrupt: hasCorruptionMarker,
             logStart: checkpoint.logStartOffset ?? 0)
         switch decision {
         case .intact:
@@ -383,10 +387,13 @@ struct LogRecovery {
             try remove(rest, alsoTruncated: torn)
         case .corrupt:
             quarantinedSegments = rest.map(\.name)
-            if position < last.size || last.hasReserve { last.limit(to: position) }
+            if position < last.size || last.hasPreallocatedSpace {
+                last.excludeBytes(from: position)
+            }
             report.isOnlyTailMissing = reason == nil || endsInZeros
             report.outcome = .corrupt(
-                at: end.offset, reason ?? .missingRecords(from: end.offset, to: checkpoint.floor))
+                at: end.offset,
+                reason ?? .missingRecords(from: end.offset, to: checkpoint.minLogEndOffset))
         }
     }
 

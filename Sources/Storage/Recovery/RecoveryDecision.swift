@@ -30,15 +30,16 @@ struct RecoveredEnd: Equatable {
     }
 
     /// - Parameters:
-    ///   - floor: the checkpointed offset below which every record was durable or committed.
+    ///   - minLogEndOffset: the checkpointed offset below which every record was durable or committed.
     ///   - wasFoundCorrupt: whether a running process found corruption, which no crash explains at any offset.
-    ///   - logStart: the checkpointed log start offset. Everything below it was durable, even if `floor` is stale, so a
-    ///     bad batch there is no torn write, and the live records follow it.
-    func decision(floor: Offset, wasFoundCorrupt: Bool, logStart: Offset = 0) -> Decision {
+    ///   - logStart: the checkpointed log start offset. Everything below it was durable, even if `minLogEndOffset` is
+    ///     stale, so a bad batch there is not a torn write, and the live records follow it.
+    func decision(minLogEndOffset: Offset, wasFoundCorrupt: Bool, logStart: Offset = 0) -> Decision
+    {
         switch cause {
-        case .endOfFiles: offset >= floor ? .intact : .corrupt
+        case .endOfFiles: offset >= minLogEndOffset ? .intact : .corrupt
         case .badBatch, .gap:
-            offset >= max(floor, logStart) && !wasFoundCorrupt ? .truncate : .corrupt
+            offset >= max(minLogEndOffset, logStart) && !wasFoundCorrupt ? .truncate : .corrupt
         // S15: these records may have been acknowledged, and a later read may succeed.
         case .unreadable: .corrupt
         }

@@ -20,8 +20,8 @@ struct BatchScanner {
     ///
     /// A batch that ends exactly there is verified, so that a corrupt length is always found below the offset.
     var checksCRCFrom = Offset(0)
-    /// Whether to wait for the disk, or to fail with `FileError.wouldWait`.
-    private var waits: Bool
+    /// Whether to wait for the disk, or to fail with `FileError.wouldBlock`.
+    private var mayBlock: Bool
     /// Validates offsets and epochs; `nil` for tools, which read any file.
     private var sequence: BatchSequence?
     private var position: Int
@@ -31,16 +31,16 @@ struct BatchScanner {
 
     init(
         _ file: any File, from location: BatchLocation, to end: Int, epochs: EpochCache? = nil,
-        checksCRC: Bool, window: Int, waits: Bool = true
+        checksCRC: Bool, window: Int, mayBlock: Bool = true
     ) {
         self.init(file, from: location.position, to: end, checksCRC: checksCRC, window: window)
-        self.waits = waits
+        self.mayBlock = mayBlock
         sequence = BatchSequence(at: location, epochs: epochs)
     }
 
     /// Accepts every complete batch, regardless of its offsets and epoch.
     init(_ file: any File, from position: Int, to end: Int, checksCRC: Bool, window: Int) {
-        waits = true
+        mayBlock = true
         self.file = file
         self.position = position
         self.end = end
@@ -142,7 +142,7 @@ struct BatchScanner {
                 return .success(
                     try file.read(
                         into: UnsafeMutableRawBufferPointer(rebasing: bytes[..<wanted]),
-                        at: start, waits: waits))
+                        at: start, mayBlock: mayBlock))
             } catch {
                 return .failure(error)
             }

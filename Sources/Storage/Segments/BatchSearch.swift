@@ -12,14 +12,14 @@ struct BatchSearch: LogSearch {
     let epochs: EpochCache
     let maxBytes: Int
     /// The index interval in bytes.
-    let interval: Int
+    let indexInterval: Int
     /// Whether to prefetch the following bytes; a caller that continues at once leaves that to the kernel.
     var prefetches = true
 
     /// How much is prefetched after a read, since most readers are sequential.
     private static let prefetchedBytes = 4 << 20
 
-    let segmentsAtOnce = 1
+    let segmentsPerColdRead = 1
 
     var failure: LogError? { .missingRecords(from: offset, to: end) }
 
@@ -27,15 +27,15 @@ struct BatchSearch: LogSearch {
         try log.readCached(from: offset, below: end, maxBytes: maxBytes)
     }
 
-    func isWithin(_ log: Log) -> Bool { offset >= log.logStartOffset }
+    func isInRange(_ log: Log) -> Bool { offset >= log.logStartOffset }
 
-    func segmentsEnd(in log: Log, from first: Int) -> Int { min(log.segments.count, first + 1) }
+    func endSegmentIndex(in log: Log, from first: Int) -> Int { min(log.segments.count, first + 1) }
 
-    func mayBeIn(_ segment: Segment) -> Bool { true }
+    func mayHaveResult(_ segment: Segment) -> Bool { true }
 
-    func knownStart(in segment: Segment, of log: Log) -> BatchLocation? {
+    func cachedStart(in segment: Segment, of log: Log) -> BatchLocation? {
         log.readLocations.position(of: offset, in: segment, generation: log.generation).map {
-            BatchLocation(position: $0, known: .baseOffset(offset))
+            BatchLocation(position: $0, expected: .baseOffset(offset))
         }
     }
 
@@ -53,7 +53,7 @@ struct BatchSearch: LogSearch {
         var sequence = BatchSequence(at: start, epochs: epochs)
         var wanted = max(0, min(maxBytes, 1 << 30))
         // Include the bytes between the index entry and the batch.
-        if start.known != .baseOffset(offset) { wanted += interval }
+        if start.expected != .baseOffset(offset) { wanted += indexInterval }
         while position < segment.size {
             let count = min(wanted, segment.size - position)
             let chunk = try segment.bytes(at: position, count: count)
@@ -68,7 +68,7 @@ struct BatchSearch: LogSearch {
             switch outcome {
             case .batches(let batches, let end, let next):
                 // The reader is likely to request the following bytes next.
-                if prefetches, segment.waits, next < segment.size {
+                if prefetches, segment.mayBlock, next < segment.size {
                     let ahead = position + count
                     let until = min(segment.size, ahead + Self.prefetchedBytes)
                     if ahead < until { try segment.file().prefetch(ahead..<until) }

@@ -12,12 +12,12 @@ package enum LogRead<Output: Sendable>: Sendable {
 ///
 /// It may be performed on any thread, even after the log was closed or truncated, which `Log.resume` detects.
 package struct ColdRead<Output: Sendable>: Sendable {
-    struct Part: Sendable {
+    struct SegmentSnapshot: Sendable {
         let identity: Segment.Identity
         let baseOffset: Offset
         let directory: String
         let size: Int
-        let interval: Int
+        let indexInterval: Int
         /// If `nil`, the read opens the file and the log adopts it.
         var file: (any File)?
         /// The start location, if it was cached or the index was in memory.
@@ -32,7 +32,7 @@ package struct ColdRead<Output: Sendable>: Sendable {
     let search: any LogSearch<Output>
     let fileSystem: any FileSystem
     let generation: UInt64
-    var parts: [Part]
+    var parts: [SegmentSnapshot]
 
     /// The result of a performed read.
     package struct Outcome: Sendable {
@@ -54,28 +54,28 @@ package struct ColdRead<Output: Sendable>: Sendable {
         return Outcome(read: self, result: result)
     }
 
-    private func perform(_ part: inout Part) -> Result<Output?, LogError> {
+    private func perform(_ part: inout SegmentSnapshot) -> Result<Output?, LogError> {
         // `Segment` is not thread-safe, so this thread uses a copy.
         let segment = Segment(
             baseOffset: part.baseOffset, directory: part.directory, size: part.size,
             durableSize: part.size, file: part.file, fileSystem: fileSystem,
-            interval: part.interval, copyOf: part.identity)
+            indexInterval: part.indexInterval, copyOf: part.identity)
         if let known = part.maxTimestamp { segment.cache(maxTimestamp: known) }
-        guard search.mayBeIn(segment) else { return .success(nil) }
+        guard search.mayHaveResult(segment) else { return .success(nil) }
         defer {
-            (part.file, part.index) = segment.found()
+            (part.file, part.index) = segment.loadedFileAndIndex()
             part.maxTimestamp = segment.maxTimestamp
             part.firstTimestamp = segment.cachedFirstTimestamp
         }
         do throws(LogError) {
             do throws(LogError) {
                 return .success(
-                    try search.scan(in: SegmentReader(segment, waits: true, start: part.start)))
+                    try search.scan(in: SegmentReader(segment, mayBlock: true, start: part.start)))
             } catch {
                 guard error.isCorruption else { throw error }
                 // S1: the index may be wrong. Retry with a rebuilt one; real corruption fails the same way again.
                 try segment.rebuildIndex()
-                return .success(try search.scan(in: SegmentReader(segment, waits: true)))
+                return .success(try search.scan(in: SegmentReader(segment, mayBlock: true)))
             }
         } catch {
             return .failure(error)

@@ -13,7 +13,7 @@ struct RecentBatches {
     }
 
     private let maxBytes: Int
-    private let share = TailShare()
+    private let share = CacheBudgetShare()
     private var entries: [Entry] = []
     /// The index of the first live entry; earlier ones are removed in bulk.
     private var first = 0
@@ -116,7 +116,7 @@ struct RecentBatches {
 }
 
 /// One log's share of the process-wide budget for cached batches.
-private final class TailShare: Sendable {
+private final class CacheBudgetShare: Sendable {
     private static let totalBytes = 256 << 20
     private static let count = Atomic<Int>(0)
 

@@ -12,7 +12,7 @@ package struct SealedSegment: Sendable {
     fileprivate let size: Int
     fileprivate let fileSystem: any FileSystem
 
-    /// Verifies every batch and returns the first problem, which is meaningful only while `Log.has` is true.
+    /// Verifies every batch and returns the first problem, which is meaningful only while `Log.contains` is true.
     ///
     /// Drops the segment from the page cache afterwards, unless it was cached before.
     /// - Parameter throttle: called with the size of each batch; may block, or throw to cancel.
@@ -29,7 +29,7 @@ package struct SealedSegment: Sendable {
         let wasInMemory = isInMemory(file)
         defer { if !wasInMemory { file.dropCache() } }
         var scanner = BatchScanner(
-            file, from: BatchLocation(position: 0, known: .baseOffset(baseOffset)), to: size,
+            file, from: BatchLocation(position: 0, expected: .baseOffset(baseOffset)), to: size,
             epochs: epochs, checksCRC: true, window: 1 << 20)
         while true {
             let step: BatchScanner.Step
@@ -76,7 +76,7 @@ extension Log {
     }
 
     /// Whether `segment` is still part of this log, unchanged.
-    package func has(_ segment: SealedSegment) -> Bool {
+    package func contains(_ segment: SealedSegment) -> Bool {
         unavailableReason == nil && segment.generation == generation
             && segments.contains { $0.identity === segment.identity }
     }

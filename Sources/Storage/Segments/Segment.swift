@@ -12,7 +12,7 @@ final class Segment {
     let baseOffset: Offset
     let directory: String
     private let fileSystem: any FileSystem
-    let interval: Int
+    let indexInterval: Int
 
     /// The size of the valid batches; the file is longer only if zeros follow or the log is corrupt.
     private(set) var size: Int
@@ -40,12 +40,12 @@ final class Segment {
     private var cachedMaxTimestamp: Int64?
     private(set) var cachedFirstTimestamp: Int64?
     /// When the broker first saw that the segment begins without a timestamp; see `Log.rollByWallClock`.
-    var untimedSince: Int64?
+    var wallClockRollStart: Int64?
 
     init(
         baseOffset: Offset, directory: String, size: Int, durableSize: Int,
         index: SegmentIndex? = nil, file: (any File)? = nil, fileSystem: any FileSystem,
-        interval: Int, copyOf original: Identity? = nil
+        indexInterval: Int, copyOf original: Identity? = nil
     ) {
         identity = original ?? Identity()
         isCopy = original != nil
@@ -56,26 +56,26 @@ final class Segment {
         self.index = index
         self.file = file
         self.fileSystem = fileSystem
-        self.interval = interval
+        self.indexInterval = indexInterval
     }
 
     /// Creates an empty segment, whose directory entry is not yet durable.
     static func create(
-        baseOffset: Offset, directory: String, fileSystem: any FileSystem, interval: Int
+        baseOffset: Offset, directory: String, fileSystem: any FileSystem, indexInterval: Int
     ) throws(FileError) -> Segment {
         let path = "\(directory)/\(SegmentName(baseOffset).log)"
         let file = try fileSystem.open(path, .create)
         return Segment(
             baseOffset: baseOffset, directory: directory, size: 0, durableSize: 0,
-            index: SegmentIndex(baseOffset: baseOffset, interval: interval), file: file,
-            fileSystem: fileSystem, interval: interval)
+            index: SegmentIndex(baseOffset: baseOffset, indexInterval: indexInterval), file: file,
+            fileSystem: fileSystem, indexInterval: indexInterval)
     }
 
     var name: SegmentName { SegmentName(baseOffset) }
     var path: String { "\(directory)/\(name.log)" }
     var isDurable: Bool { durableSize == size && !isTrimUnsynced }
     /// The location of the first batch.
-    var start: BatchLocation { BatchLocation(position: 0, known: .baseOffset(baseOffset)) }
+    var start: BatchLocation { BatchLocation(position: 0, expected: .baseOffset(baseOffset)) }
 
     func open() throws(FileError) -> any File {
         if let file { return file }
@@ -96,20 +96,21 @@ final class Segment {
     /// - Parameter start: the start location; `nil` to use the index.
     func part<Output>(
         for search: some LogSearch<Output>, start: BatchLocation?
-    ) -> ColdRead<Output>.Part {
-        ColdRead.Part(
+    ) -> ColdRead<Output>.SegmentSnapshot {
+        ColdRead.SegmentSnapshot(
             identity: identity, baseOffset: baseOffset, directory: directory, size: size,
-            interval: interval, file: file, start: start ?? index.map { search.start(in: $0) },
+            indexInterval: indexInterval, file: file,
+            start: start ?? index.map { search.start(in: $0) },
             maxTimestamp: maxTimestamp)
     }
 
     /// Returns the file and index that a reader has loaded into this copy.
-    func found() -> (file: (any File)?, index: (SegmentIndex, isNew: Bool)?) {
+    func loadedFileAndIndex() -> (file: (any File)?, index: (SegmentIndex, isNew: Bool)?) {
         (file, index.map { ($0, isIndexNew) })
     }
 
     /// Adopts the file and index that a reader on another thread has loaded, if they are still valid.
-    func adopt<Output>(_ part: ColdRead<Output>.Part) {
+    func adopt<Output>(_ part: ColdRead<Output>.SegmentSnapshot) {
         guard part.identity === identity, part.size == size else { return }
         if file == nil { file = part.file }
         if maxTimestamp == nil { cachedMaxTimestamp = part.maxTimestamp }
@@ -144,7 +145,8 @@ final class Segment {
     func readMaxTimestamp() throws(LogError) -> Int64 {
         if let maxTimestamp { return maxTimestamp }
         if let stored = storedIndex() { return stored.maxTimestamp }
-        return try walk(SegmentIndex(baseOffset: baseOffset, interval: interval)).maxTimestamp
+        return try walk(SegmentIndex(baseOffset: baseOffset, indexInterval: indexInterval))
+            .maxTimestamp
     }
 
     /// The largest timestamp of the first batch; `nil` if there is none, or it can't be read now.
@@ -164,7 +166,7 @@ final class Segment {
     }
 
     /// Clears the cached timestamps, which may describe removed batches.
-    private func forgetTimes() {
+    private func clearCachedTimestamps() {
         cachedMaxTimestamp = nil
         cachedFirstTimestamp = nil
     }
@@ -237,7 +239,7 @@ final class Segment {
     private static let maxReserve = 16 << 20
 
     /// Whether reserved space or zeros follow the last batch; never true for a log that was opened corrupt.
-    var hasReserve: Bool { reserved > size || zeroedEnd > size }
+    var hasPreallocatedSpace: Bool { reserved > size || zeroedEnd > size }
 
     /// Releases the space after the last batch, including any reserved before a crash.
     ///
@@ -285,7 +287,7 @@ final class Segment {
         try removeIndexFiles()
         try open().truncate(to: mark.size)
         size = mark.size
-        forgetTimes()
+        clearCachedTimestamps()
         index?.restore(mark.index)
     }
 
@@ -307,9 +309,9 @@ final class Segment {
             isTrimUnsynced = false
         }
         // Without an index in memory, the whole segment is scanned again.
-        var index = self.index ?? SegmentIndex(baseOffset: baseOffset, interval: interval)
+        var index = self.index ?? SegmentIndex(baseOffset: baseOffset, indexInterval: indexInterval)
         self.index = nil
-        forgetTimes()
+        clearCachedTimestamps()
         size = newSize
         durableSize = newSize
         index.rewind(to: newSize)
@@ -318,12 +320,12 @@ final class Segment {
     }
 
     /// Excludes the bytes from `size` on, without changing the file.
-    func limit(to size: Int) {
+    func excludeBytes(from size: Int) {
         self.size = size
         zeroedEnd = 0
         durableSize = size
         index = nil
-        forgetTimes()
+        clearCachedTimestamps()
     }
 
     /// Removes the segment's files, the `.log` file last so that no index is orphaned.
@@ -356,7 +358,8 @@ final class Segment {
     /// Rebuilds the index from the batches.
     @discardableResult
     func rebuildIndex() throws(LogError) -> SegmentIndex {
-        let rebuiltIndex = try walk(SegmentIndex(baseOffset: baseOffset, interval: interval))
+        let rebuiltIndex = try walk(
+            SegmentIndex(baseOffset: baseOffset, indexInterval: indexInterval))
         index = rebuiltIndex
         isIndexNew = true
         writtenIndexSize = nil

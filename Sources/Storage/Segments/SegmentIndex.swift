@@ -31,7 +31,7 @@ struct SegmentIndex: Equatable {
     }
 
     let baseOffset: Offset
-    private(set) var interval: Int
+    private(set) var indexInterval: Int
     private(set) var offsets: [OffsetEntry] = []
     private(set) var times: [TimeEntry] = []
     private var bytesSinceEntry = 0
@@ -39,9 +39,9 @@ struct SegmentIndex: Equatable {
     private(set) var maxTimestamp: Int64 = -1
     private var maxTimestampOffset: UInt32 = 0
 
-    init(baseOffset: Offset, interval: Int) {
+    init(baseOffset: Offset, indexInterval: Int) {
         self.baseOffset = baseOffset
-        self.interval = interval
+        self.indexInterval = indexInterval
     }
 
     /// Adds the batch at `position`, which must be the next batch or the one with the last entry.
@@ -55,7 +55,7 @@ struct SegmentIndex: Equatable {
             maxTimestamp = batch.maxTimestamp
             maxTimestampOffset = relativeOffset
         }
-        if bytesSinceEntry > interval {
+        if bytesSinceEntry > indexInterval {
             offsets.append(
                 OffsetEntry(relativeOffset: relativeOffset, position: UInt32(clamping: position)))
             addTimeEntry()
@@ -79,11 +79,13 @@ struct SegmentIndex: Equatable {
     var lastLocation: BatchLocation { location(before: offsets.count) }
 
     private func location(before entry: Int) -> BatchLocation {
-        guard entry > 0 else { return BatchLocation(position: 0, known: .baseOffset(baseOffset)) }
+        guard entry > 0 else {
+            return BatchLocation(position: 0, expected: .baseOffset(baseOffset))
+        }
         let entry = offsets[entry - 1]
         return BatchLocation(
             position: Int(entry.position),
-            known: .lastOffset(baseOffset + Int64(entry.relativeOffset)))
+            expected: .lastOffset(baseOffset + Int64(entry.relativeOffset)))
     }
 
     /// Returns the offset from which to scan for the first batch with a timestamp of at least `timestamp`.
@@ -111,7 +113,7 @@ struct SegmentIndex: Equatable {
         let kept = offsets.partitioningIndex { Int($0.position) >= position }
         offsets.removeLast(offsets.count - kept)
         guard let last = offsets.last else {
-            self = SegmentIndex(baseOffset: baseOffset, interval: interval)
+            self = SegmentIndex(baseOffset: baseOffset, indexInterval: indexInterval)
             return
         }
         // Restore the state after the last entry's batch, from which `add` continues.
@@ -152,7 +154,7 @@ extension SegmentIndex {
         bytes.writeInteger(Self.magic)
         bytes.writeInteger(baseOffset.rawValue)
         bytes.writeInteger(Int64(segmentSize))
-        bytes.writeInteger(Int64(interval))
+        bytes.writeInteger(Int64(indexInterval))
         bytes.writeInteger(Int64(bytesSinceEntry))
         let crc = bytes.withUnsafeReadableBytes { CRC32C.checksum($0) }
         bytes.writeInteger(crc)
@@ -166,7 +168,7 @@ extension SegmentIndex {
         offsets offsetBytes: [UInt8], times timeBytes: [UInt8], baseOffset: Offset,
         segmentSize: Int
     ) {
-        self.init(baseOffset: baseOffset, interval: 0)
+        self.init(baseOffset: baseOffset, indexInterval: 0)
         guard
             var offsetEntries = removingFooter(offsetBytes, segmentSize),
             var timeEntries = removingFooter(timeBytes, segmentSize),
@@ -201,14 +203,14 @@ extension SegmentIndex {
         let entries = ByteBuffer(bytes: bytes.dropLast(Self.footerSize))
         var footer = ByteBuffer(bytes: bytes.suffix(Self.footerSize))
         guard
-            let (magic, base, size, interval, bytesSinceEntry, stored) =
+            let (magic, base, size, indexInterval, bytesSinceEntry, stored) =
                 footer.readMultipleIntegers(
                     as: (UInt32, Int64, Int64, Int64, Int64, UInt32).self),
             stored == crc, magic == Self.magic, base == baseOffset.rawValue,
-            size == Int64(segmentSize), (1...1 << 30).contains(interval), bytesSinceEntry >= 0,
-            self.interval == 0 || interval == Int64(self.interval)
+            size == Int64(segmentSize), (1...1 << 30).contains(indexInterval), bytesSinceEntry >= 0,
+            self.indexInterval == 0 || indexInterval == Int64(self.indexInterval)
         else { return nil }
-        self.interval = Int(interval)
+        self.indexInterval = Int(indexInterval)
         self.bytesSinceEntry = Int(bytesSinceEntry)
         return entries
     }

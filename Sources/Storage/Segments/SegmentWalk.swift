@@ -35,7 +35,7 @@ struct SegmentWalk {
         self.checksCRC = checksCRC
         start = segment.start
         nextOffset = segment.baseOffset
-        index = SegmentIndex(baseOffset: segment.baseOffset, interval: segment.interval)
+        index = SegmentIndex(baseOffset: segment.baseOffset, indexInterval: segment.indexInterval)
     }
 
     /// Like `run`, but returns the error of a failed read instead of throwing it.

@@ -303,14 +303,14 @@ import Testing
     @Test func oneLookupServesAllGroupsOfAPartition() {
         let keys = (0..<1_000).map { "g\($0)" }
         let many = CoordinatorLookups(for: keys, partitionCount: 50)
-        #expect(many.groups.count == 50)
-        let found = many.groups.map { Result<Int32, Failure>.success(partition(of: $0)) }
+        #expect(many.lookupKeys.count == 50)
+        let found = many.lookupKeys.map { Result<Int32, Failure>.success(partition(of: $0)) }
         for key in keys {
             let result = try? many.result(for: key, in: found).get()
             #expect(result == partition(of: key))
         }
         let early = CoordinatorLookups(for: keys, partitionCount: 0)
-        #expect(early.groups == ["g0"])
+        #expect(early.lookupKeys == ["g0"])
         let first = try? early.result(for: "g0", in: [.success(1)]).get()
         let other = try? early.result(for: "g1", in: [.success(1)]).get()
         #expect(first == 1 && other == nil)

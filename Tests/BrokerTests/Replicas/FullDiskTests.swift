@@ -85,7 +85,7 @@ import Testing
             PartitionAssignment(
                 replicas: [1, 2, 3], isr: isr, offlineReplicas: offline, leader: leader,
                 leaderEpoch: 1, partitionEpoch: 1
-            ).correction(by: 1, isFull: isFull, isLastAvailableReplica: isLast)
+            ).stateToReport(by: 1, isFull: isFull, isLastAvailableReplica: isLast)
         }
         #expect(reported(leader: 1, isr: [1, 2]) == .full)
         #expect(reported(leader: 1, isr: [1], isLast: true) == nil)

@@ -113,7 +113,7 @@ import Testing
             try await cluster.eventually("3 is in sync") {
                 try ids.allSatisfy { try isInSync($0, cluster) }
             }
-            let copied = try cluster.manager(3).environment.throttles.follower.count.copied
+            let copied = try cluster.manager(3).environment.throttles.follower.totals.copied
             #expect(copied >= 3_000_000)
             // The last responses and the saved-up burst are not throttled. A busy machine only takes longer.
             let paid = 3_000_000 - 3 * 200_000 - rate / 5

@@ -210,7 +210,7 @@ struct ReplicaDisksTests {
         try disks.removeUnopened(folder(0), topicID: topicID)
         let new = try disks.openLog(folder(0), topicID: .random(), config: LogConfig()).disk
         try disks.reopen(failed, attempts: 1)
-        #expect(disks.existing(folder(0)) === new && disks.strayCount == 1)
+        #expect(disks.diskHolding(folder(0)) === new && disks.strayCount == 1)
         #expect(try failed.directory.partitionFolders() == [])
         disks.close(clean: false, brokerEpoch: .none)
     }

@@ -253,8 +253,8 @@ import Testing
             let read = try await loop.submit {
                 let disk = try #require(replica.inService?.disk)
                 let partition = try #require(replica.leader?.follower(2))
-                let read = FollowerRead(follower: 2, position: 0, disk: disk, isCopy: false)
-                while shard.begin(read) {}
+                let read = FollowerRead(follower: 2, position: 0, disk: disk, isThrottled: false)
+                while shard.acquireReadSlot(read) {}
                 shard.awaitSlot(of: read, for: partition)
                 #expect(shard.awaitingRead.count == 1)
                 return read
@@ -264,7 +264,7 @@ import Testing
                 try await loop.submit { shard.awaitingRead.isEmpty }.get()
             }
             try await loop.submit {
-                for _ in 0..<FollowerRead.limit { shard.end(read) }
+                for _ in 0..<FollowerRead.limit { shard.releaseReadSlot(read) }
             }.get()
         }
     }

@@ -176,15 +176,15 @@ struct ReplicaProducersTests {
     @Test func onlyContinuouslyIdleProducersExpire() {
         let start = MonotonicTime.zero + .seconds(1_000_000)
         var expiry = ProducerExpiry(expiration: .seconds(800), end: 50, now: start)
-        #expect(expiry.nextPass == start + .seconds(100))
+        #expect(expiry.nextCheck == start + .seconds(100))
         // Producers that were in the log when it was opened may have been idle for long.
-        #expect(expiry.pass(now: start + .seconds(100), end: 60) == 50)
-        #expect(expiry.pass(now: start + .seconds(200), end: 70) == 50)
-        #expect(expiry.pass(now: start + .seconds(899), end: 80) == 50)
-        #expect(expiry.pass(now: start + .seconds(900), end: 80) == 60)
-        #expect(expiry.pass(now: start + .seconds(1_698), end: 90) == 70)
+        #expect(expiry.advance(now: start + .seconds(100), end: 60) == 50)
+        #expect(expiry.advance(now: start + .seconds(200), end: 70) == 50)
+        #expect(expiry.advance(now: start + .seconds(899), end: 80) == 50)
+        #expect(expiry.advance(now: start + .seconds(900), end: 80) == 60)
+        #expect(expiry.advance(now: start + .seconds(1_698), end: 90) == 70)
         // The limit never exceeds the log end offset.
-        #expect(expiry.pass(now: start + .seconds(1_900), end: 75) == 75)
+        #expect(expiry.advance(now: start + .seconds(1_900), end: 75) == 75)
     }
 
     /// No coordinator would end it, so the last stable offset would never advance.

@@ -26,7 +26,7 @@ import Testing
     /// Returns how many of 1,000 readers each broker gets.
     private func shares(_ selection: ReplicaSelection, _ rack: String) -> [NodeID: Int] {
         (0..<1000).reduce(into: [:]) { counts, reader in
-            counts[selection.choice(for: rack, reader: UInt64(reader)), default: 0] += 1
+            counts[selection.selectReplica(for: rack, reader: UInt64(reader)), default: 0] += 1
         }
     }
 
@@ -47,9 +47,10 @@ import Testing
         // 16 of 80 parts.
         #expect((150..<250).contains(shares(after, "b")[2] ?? 0))
         for reader in 0..<1000 as Range<UInt64>
-        where before.choice(for: "b", reader: reader) == 3 {
+        where before.selectReplica(for: "b", reader: reader) == 3 {
             #expect(
-                after.choice(for: "b", reader: reader) == 3, "no reader moves to the busier one")
+                after.selectReplica(for: "b", reader: reader) == 3,
+                "no reader moves to the busier one")
         }
     }
 

@@ -48,7 +48,7 @@ import Testing
             alterPartition: { _ in [:] },
             reportReplicas: { $0.accepted },
             logger: logger)
-        manager.registered(epoch: 1)
+        manager.recordRegistration(epoch: 1)
         let result: Result<Void, any Error>
         do {
             try await body(manager)

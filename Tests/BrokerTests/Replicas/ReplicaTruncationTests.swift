@@ -159,15 +159,15 @@ import Testing
         try await loop.submit {
             let shard = ReplicaShard(
                 eventLoop: loop, maxReplicaLag: .seconds(1), maxWriteWait: .seconds(1))
-            func read(_ disk: Int, isCopy: Bool = false) -> FollowerRead {
-                FollowerRead(follower: 2, position: 0, disk: disks[disk], isCopy: isCopy)
+            func read(_ disk: Int, isThrottled: Bool = false) -> FollowerRead {
+                FollowerRead(follower: 2, position: 0, disk: disks[disk], isThrottled: isThrottled)
             }
-            while shard.begin(read(0, isCopy: true)) {}
-            while shard.begin(read(0)) {}
-            #expect(shard.begin(read(1)))
-            shard.end(read(0))
-            #expect(!shard.begin(read(0, isCopy: true)))
-            #expect(shard.begin(read(0)))
+            while shard.acquireReadSlot(read(0, isThrottled: true)) {}
+            while shard.acquireReadSlot(read(0)) {}
+            #expect(shard.acquireReadSlot(read(1)))
+            shard.releaseReadSlot(read(0))
+            #expect(!shard.acquireReadSlot(read(0, isThrottled: true)))
+            #expect(shard.acquireReadSlot(read(0)))
         }.get()
         for disk in disks { disk.flusher.stop() }
     }

@@ -50,7 +50,7 @@ import Testing
                 let total = copied.reduce(0, +)
                 #expect(
                     total >= rate * 9 && total <= rate * 11, "\(total) at \(rate) by \(size ?? 0)")
-                #expect(throttle.count.copied == Int64(total))
+                #expect(throttle.totals.copied == Int64(total))
                 // No replica starves.
                 #expect((copied.min() ?? 0) * copiers >= total / 2)
             }

@@ -137,7 +137,7 @@ import Testing
 
     @Test mutating func onlyAutomaticMovesToADeadBrokerAreCanceled() throws {
         _ = try begin(try wait(.seconds(21)))
-        let own = cluster.image.reassigned.sorted()
+        let own = cluster.image.reassigningPartitions.sorted()
         let wanted = try #require((0..<12).map { id($0) }.first { !own.contains($0) })
         let replicas = try #require(cluster.image.partition(wanted)).replicas.dropLast() + [4]
         let request = ReassignmentRequest(
@@ -153,7 +153,7 @@ import Testing
         #expect(lost != nil)
         let undone = cluster.state.cancelStuckMoves(now: cluster.now)
         cluster.commit(try #require(undone))
-        #expect(cluster.image.reassigned.sorted() == [wanted])
+        #expect(cluster.image.reassigningPartitions.sorted() == [wanted])
         let again = cluster.state.cancelStuckMoves(now: cluster.now)
         #expect(again == nil)
     }
@@ -161,12 +161,12 @@ import Testing
     @Test mutating func moveToAnOfflineReplicaIsCanceled() throws {
         let moves = try begin(try wait(.seconds(21)))
         let moved = try #require(moves.first { !$0.added.isEmpty })
-        let count = cluster.image.reassigned.count
+        let count = cluster.image.reassigningPartitions.count
         try cluster.report(4, .offline, [id(moved.partition)])
         _ = try wait(.seconds(100))
         let undone = cluster.state.cancelStuckMoves(now: cluster.now)
         cluster.commit(try #require(undone))
-        #expect(cluster.image.reassigned.count == count - 1)
+        #expect(cluster.image.reassigningPartitions.count == count - 1)
         #expect(cluster.image.partition(id(moved.partition))?.replicas == moved.from)
     }
 
@@ -181,7 +181,7 @@ import Testing
         _ = try cluster.state.recordLoad(report, now: cluster.now)
         let undone = cluster.state.cancelStuckMoves(now: cluster.now)
         cluster.commit(try #require(undone))
-        #expect(cluster.image.reassigned.isEmpty)
+        #expect(cluster.image.reassigningPartitions.isEmpty)
     }
 
     @Test mutating func canceledMoveDoesNotRestartAtOnce() throws {
@@ -190,7 +190,7 @@ import Testing
             ReassignmentRequest(topic: "t", partition: $0.partition, replicas: [])
         }
         cluster.commit(try cluster.state.reassign(requestedMoves))
-        #expect(cluster.image.reassigned.isEmpty)
+        #expect(cluster.image.reassigningPartitions.isEmpty)
         #expect(try wait(.seconds(30)) == nil)
         #expect(balancerStatus.contains("moves were canceled"))
     }
@@ -203,7 +203,7 @@ import Testing
         #expect(try wait(.seconds(1)) == nil)
         let replicas = try cluster.partition("t", 0).replicas
         #expect(cluster.alterError(try cluster.alter("t", 0, isr: replicas)) == nil)
-        #expect(cluster.image.reassigned.isEmpty)
+        #expect(cluster.image.reassigningPartitions.isEmpty)
         #expect(try wait(.seconds(30)) == nil)
         #expect(balancerStatus.contains("an operator may have moved partitions"))
     }
@@ -215,16 +215,16 @@ import Testing
         #expect(try wait(.seconds(110), alive: [1, 2, 3]) == nil)
         #expect(balancerStatus.contains("being reassigned"))
         #expect(try wait(.seconds(15), alive: [1, 2, 3]) != nil)
-        #expect(!cluster.image.reassigned.isEmpty)
+        #expect(!cluster.image.reassigningPartitions.isEmpty)
     }
 
     /// Brings all replicas of every reassigned partition in sync.
     private mutating func finishMoves() throws {
-        for id in cluster.image.reassigned.sorted() {
+        for id in cluster.image.reassigningPartitions.sorted() {
             let replicas = try cluster.partition("t", id.partition).replicas
             #expect(cluster.alterError(try cluster.alter("t", id.partition, isr: replicas)) == nil)
         }
-        #expect(cluster.image.reassigned.isEmpty)
+        #expect(cluster.image.reassigningPartitions.isEmpty)
     }
 
     @Test mutating func newControllerResumesAutomaticMoves() throws {

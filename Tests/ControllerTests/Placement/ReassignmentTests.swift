@@ -44,13 +44,14 @@ import Testing
         state = try cluster.partition("t")
         #expect(state.replicas == [4, 5, 6] && state.isr == [4, 5, 6] && state.leader == 4)
         #expect(state.leaderEpoch == 1 && !state.isBeingReassigned && state.addingReplicas == [])
-        #expect(cluster.image.reassigned.isEmpty && cluster.image.partitions(on: 1).isEmpty)
+        #expect(
+            cluster.image.reassigningPartitions.isEmpty && cluster.image.partitions(on: 1).isEmpty)
     }
 
     @Test mutating func controllerFailoverChangesNothing() throws {
         _ = try reassign([2, 4])
         try cluster.failOver()
-        #expect(cluster.image.reassigned.count == 1)
+        #expect(cluster.image.reassigningPartitions.count == 1)
         try inSync(1, 2, 3, 4)
         #expect(try cluster.partition("t").replicas == [2, 4])
         try cluster.failOver()
@@ -64,7 +65,7 @@ import Testing
         cluster.commit(try cluster.state.reassign([request]))
         let state = try cluster.partition("one")
         #expect(
-            cluster.image.minInSyncReplicas(topic: "one", replicas: state.settledReplicas.count)
+            cluster.image.minInSyncReplicas(topic: "one", replicas: state.originalReplicas.count)
                 == 1)
         #expect(cluster.alterError(try cluster.alter("one", isr: [1, 2, 3])) == nil)
         let after = try cluster.partition("one")
@@ -221,7 +222,7 @@ import Testing
     @Test mutating func aTopicThatIsDeletedMeanwhileLeavesNothing() throws {
         _ = try reassign([4, 5, 6])
         cluster.commit(try cluster.state.deleteTopic(named: "t"))
-        #expect(cluster.image.reassigned.isEmpty)
+        #expect(cluster.image.reassigningPartitions.isEmpty)
         for id in 1...6 as ClosedRange<Int32> {
             #expect(cluster.image.replicaCount(of: NodeID(id)) == 0)
         }

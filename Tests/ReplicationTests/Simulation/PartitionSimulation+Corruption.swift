@@ -25,7 +25,7 @@ extension PartitionSimulation {
             return nil
         }
         let decision = CorruptionRepair(
-            local: id, assignment: assignment, isKnown: corruption.isKnown,
+            local: id, assignment: assignment, isAcknowledged: corruption.isAcknowledged,
             removesNothing: false)
         switch decision.decision {
         case .keep:
@@ -55,8 +55,8 @@ extension PartitionSimulation {
             }
         switch RepairProbeResult(
             content, corruptOffset: corruption.offset, logStartOffset: 0,
-            highWatermark: replica.highWatermark, leadersHighWatermark: response.highWatermark,
-            leadersLogStart: response.logStartOffset)
+            highWatermark: replica.highWatermark, leaderHighWatermark: response.highWatermark,
+            leaderLogStartOffset: response.logStartOffset)
         {
         case .keep: replicas[id]?.following.fetchID = nil
         case .probeFrom(let offset): replicas[id]?.corruption?.offset = offset

@@ -34,7 +34,7 @@ extension PartitionSimulation {
             let effects = leader.appended(
                 to: replica.log.end, lastContact: { self.lastContact(of: $0, by: replica) },
                 now: now)
-            if isAckAll { leader.commitAwaited(to: replica.log.end, now: now) }
+            if isAckAll { leader.recordPendingWrite(to: replica.log.end, now: now) }
             return effects
         }
         startFlush(target)
@@ -299,7 +299,7 @@ extension PartitionSimulation {
                 truncateLog(&replica, from: corruption.offset)
             } else {
                 try controller.report(.corrupt, of: id, epoch: replica.brokerEpoch)
-                replica.corruption?.isKnown = true
+                replica.corruption?.isAcknowledged = true
             }
         }
         replica.isLost = false

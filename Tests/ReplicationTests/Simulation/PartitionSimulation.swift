@@ -59,7 +59,7 @@ final class PartitionSimulation {
         /// The first unreadable offset.
         var offset: Offset
         /// Whether the controller has acknowledged it.
-        var isKnown = false
+        var isAcknowledged = false
     }
 
     struct Replica {
@@ -282,7 +282,7 @@ final class PartitionSimulation {
                 guard leader.leaderEpoch == epoch else { return [] }
                 let believed =
                     brokenRule == .unknownMeansRefused && outcome == .unknown ? .refused : outcome
-                return leader.proposalSettled(attempt: attempt, believed, now: now)
+                return leader.proposalCompleted(attempt: attempt, believed, now: now)
             }
         case .reassign: try reassign()
         case .heal: heal()

@@ -32,7 +32,7 @@ struct SimulatedController {
         state = ControllerState(
             image: MetadataImage(), options: options, now: .zero,
             generator: SeededGenerator(seed: 1))
-        state.adopt(state.takeOver())
+        state.applySpeculatively(state.activate())
         for replica in replicas + spares {
             let epoch = try register(replica, on: Self.firstDisk(of: replica))
             try unfence(replica, epoch: epoch)
@@ -148,12 +148,12 @@ struct SimulatedController {
     }
 
     private mutating func commit<Reply>(_ result: ControllerResult<Reply>) {
-        state.adopt(result)
+        state.applySpeculatively(result)
         recordImage()
     }
 
     private mutating func recordImage() {
-        let settled = state.image.partition(id)?.settledReplicas.count ?? 0
+        let settled = state.image.partition(id)?.originalReplicas.count ?? 0
         log.append(
             Image(
                 assignment: assignment,

@@ -62,7 +62,7 @@ private final class Countdown: Sendable {
                 try segment.finalizeSwap()
                 try retired?.remove()
             }
-            if try compaction.finish() { log.compacted(to: compaction.endOffset, snapshot) }
+            if try compaction.finish() { log.markCompacted(to: compaction.endOffset, snapshot) }
         } catch let error as LogError {
             guard case .io(let cause) = error, cause.isOutOfSpace else {
                 Issue.record("call \(number): \(error)")

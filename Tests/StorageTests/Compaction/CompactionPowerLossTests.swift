@@ -46,7 +46,7 @@ private struct Run {
         config = LogConfig()
         config.segmentBytes = 900
         config.indexIntervalBytes = 150
-        config.tailBytes = 0
+        config.tailCacheBytes = 0
         directory = try LogDirectory.open("/data", fileSystem: disk)
         log = try directory.openLog("t-0", config: config).0
     }
@@ -115,10 +115,10 @@ private struct Run {
             return
         }
         let target = Offset(Int64.random(in: low...committed.rawValue, using: &generator))
-        guard let ticket = try log.prepareStart(target) else { return }
+        guard let ticket = try log.prepareLogStartAdvance(target) else { return }
         latestStart = max(latestStart, target)
         try ticket.perform()
-        let retired = log.completeStart(ticket)
+        let retired = log.completeLogStartAdvance(ticket)
         start = max(start, log.logStartOffset)
         try retired?.rename()
         try retired?.remove()
@@ -159,7 +159,7 @@ private struct Run {
         var policy = CompactionPolicy()
         policy.deleteRetention = .milliseconds(40)
         var options = CompactionOptions(now: Int64(counter))
-        options.memory = [0, 100, 10_000].randomElement(using: &generator) ?? 0
+        options.offsetMapBytes = [0, 100, 10_000].randomElement(using: &generator) ?? 0
         options.producerRetention = .milliseconds(100)
         let snapshot = log.compactionSnapshot(below: limit)
         do {
@@ -190,7 +190,7 @@ private struct Run {
             try intervene()
             if try compaction.finish() {
                 try intervene()
-                log.compacted(to: compaction.endOffset, snapshot)
+                log.markCompacted(to: compaction.endOffset, snapshot)
             }
         } catch let error as LogError {
             if disk.isDown { throw error }

@@ -108,7 +108,7 @@ extension Log {
         let snapshot = compactionSnapshot(
             below: limit ?? durableOffset, committedEnd: committedEnd)
         var options = CompactionOptions(now: now)
-        options.memory = memory
+        options.offsetMapBytes = memory
         options.purgeLimit = purgeLimit
         var compaction = try LogCompaction(snapshot, policy: policy, options: options)
         try between()
@@ -125,7 +125,7 @@ extension Log {
         }
         try between()
         guard try compaction.finish() else { return nil }
-        compacted(to: compaction.endOffset, snapshot)
+        markCompacted(to: compaction.endOffset, snapshot)
         return compaction.summary
     }
 }

@@ -32,7 +32,7 @@ private struct ProducerRun {
         generator = SeededGenerator(seed: seed)
         config.segmentBytes = 900
         config.indexIntervalBytes = 150
-        config.tailBytes = 0
+        config.tailCacheBytes = 0
         directory = try LogDirectory.open("/data", fileSystem: disk)
         log = try directory.openLog("t-0", config: config).0
     }

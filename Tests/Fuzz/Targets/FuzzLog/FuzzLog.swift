@@ -65,7 +65,7 @@ private func check(_ bytes: [UInt8], _ options: [UInt8]) throws {
     var config = LogConfig()
     config.segmentBytes = 2_048
     config.indexIntervalBytes = 128
-    config.tailBytes = 0
+    config.tailCacheBytes = 0
     let known = Offset(Int64(options[1]))
     func open(
         isClean: Bool, known: Offset, start: Offset?

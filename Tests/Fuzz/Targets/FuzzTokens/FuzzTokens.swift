@@ -34,7 +34,7 @@ public func fuzz(_ data: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     }
     if let keys = try? SigningKeys(json: json) { _ = try? rules.check(token, keys: keys, now: now) }
     if let claims = JSONObject(json), let (user, end) = try? rules.check(claims, now: now) {
-        invariant(user.isOrdinary && end >= now, "expired or userless claims are accepted")
+        invariant(user.isValidUserName && end >= now, "expired or userless claims are accepted")
     }
     return 0
 }
