@@ -82,7 +82,7 @@ private func checkIndex(_ bytes: [UInt8]) {
     // Again as entries with a valid footer.
     func footed(_ entries: [UInt8]) -> [UInt8] {
         var buffer = ByteBuffer(bytes: entries)
-        let footer = SegmentIndex(baseOffset: base, interval: 4_096).encoded(segmentSize: size)
+        let footer = SegmentIndex(baseOffset: base, indexInterval: 4_096).encoded(segmentSize: size)
         buffer.writeBytes(footer.offsets.dropLast(4))
         let crc = buffer.withUnsafeReadableBytes { CRC32C.checksum($0) }
         buffer.writeInteger(crc)
