@@ -167,6 +167,8 @@ package struct ProduceCommand: AsyncParsableCommand {
             let timestamp = SystemClock.unixMilliseconds
             while let line = lines.next() {
                 await limiter?.wait()
+                // At a low rate, the lines of one read can take hours.
+                if limiter != nil, progress.deliveries.failed > 0 { return }
                 while try !lines.withBytes(of: line, { try sender.send($0, timestamp) }) {
                     try await sender.producer.waitUntilReady(for: topic)
                 }

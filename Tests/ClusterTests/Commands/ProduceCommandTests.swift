@@ -77,5 +77,18 @@ extension ClusterTests {
                 #expect(refused.errors.contains("line 2: "), "\(refused.errors)")
             }
         }
+
+        @Test func aRateLimitedProducerStopsAtTheFirstFailure() async throws {
+            try await Cluster.with { cluster in
+                try await cluster.millrace(
+                    "topic", "create", "t", "--config", "cleanup.policy=compact")
+                let keyless = Data(String(repeating: "a\n", count: 1_000).utf8)
+                let refused = try await produce(cluster, keyless, "t", "--rate", "20")
+                #expect(
+                    refused.exitCode == 1 && refused.errors.contains("line 1: "),
+                    "\(refused.errors)")
+                #expect(!refused.errors.contains("after line 1000"), "\(refused.errors)")
+            }
+        }
     }
 }
