@@ -128,8 +128,10 @@ extension KafkaGroups {
                             "'\(name)' is both a consumer group and a share group; use `millrace group delete`"
                         ))
                 }
-                shareGroups.fetchState(of: name, for: isShareGroup) {
-                    isShareGroup.succeed($0 != nil)
+                shareGroups.fetchState(of: name, for: isShareGroup) { state in
+                    // Setting a share.* config on any group creates a share group that has nothing else.
+                    isShareGroup.succeed(
+                        state.map { !$0.partitions.isEmpty || !$0.workers.isEmpty } ?? false)
                 }
             }
             partition.read(found) { $0.exists(name) }

@@ -152,6 +152,13 @@ def a_share_group_is_reset_and_deleted():
     ADMIN.alter_consumer_group_offsets([offsets])["both"].result()
     for _ in range(2):
         assert ask_coordinator("DeleteGroups", 2, "both")[0] == {rd.KafkaError.POLICY_VIOLATION}
+    # A config alone does not make it ambiguous.
+    offsets = rd.ConsumerGroupTopicPartitions("configured", [rd.TopicPartition("jobs", 0, 1)])
+    ADMIN.alter_consumer_group_offsets([offsets])["configured"].result()
+    entry = rd_admin.ConfigEntry("share.auto.offset.reset", "earliest", incremental_operation=rd_admin.AlterConfigOpType.SET)
+    resource = rd_admin.ConfigResource("GROUP", "configured", incremental_configs=[entry])
+    ADMIN.incremental_alter_configs([resource])[resource].result()
+    assert not ask_coordinator("DeleteGroups", 2, "configured")[0]
     assert not ask_coordinator("DeleteGroups", 2, "idle")[0]
     assert ask_coordinator("ShareGroupDescribe", 1, "idle")[0] == {rd.KafkaError.GROUP_ID_NOT_FOUND}
 
