@@ -173,9 +173,10 @@ package class StorageSettings: ReplicationSettings, @unchecked Sendable {
     package let cleanerBackoff = Setting(
         broker: "log.cleaner.backoff.ms",
         SettingType<Duration>.milliseconds(0...Int64.max).clamped(
-            to: Duration.milliseconds(1)...Duration.seconds(86_400)), default: .seconds(15),
+            to: Duration.milliseconds(100)...Duration.seconds(86_400)), default: .seconds(15),
         documentation:
-            "How often the log cleaner checks for logs to compact. It checks at least once a day.")
+            "How often the log cleaner checks for logs to compact. It checks at least once a day, "
+            + "and at most every 100 ms.")
     package let cleanerDedupeBufferSize = Setting(
         broker: "log.cleaner.dedupe.buffer.size", .bytes(4_096...1 << 36), default: 128 << 20,
         documentation:

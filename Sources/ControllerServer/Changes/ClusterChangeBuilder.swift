@@ -186,7 +186,10 @@ struct ClusterChangeBuilder: Sendable {
         // No config in the metadata is secret today, but one that is named like a secret is never shown.
         let isSecret = change.name.contains("password") || change.name.contains("secret")
         let what =
-            change.value.map { isSecret ? "was changed" : "was set to \($0.truncated)" }
+            change.value.map {
+                isSecret
+                    ? "was changed" : "was set to \($0.isEmpty ? "an empty value" : $0.truncated)"
+            }
             ?? "was reset to its default"
         switch change.resource {
         case .topic(let name):

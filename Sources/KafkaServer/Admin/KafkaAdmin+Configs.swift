@@ -188,6 +188,7 @@ extension KafkaAdmin {
             let others = try reloadKeyStores(of: id, for: changes, validateOnly: validateOnly)
             try await store(others, of: .broker(id), validateOnly: validateOnly, for: caller)
         case .configs(let resource):
+            if case .topic(let name) = resource { try ControllerState.checkName(name) }
             try await store(changes, of: resource, validateOnly: validateOnly, for: caller)
         case .loggers(let id):
             try checkIsLocal(id)

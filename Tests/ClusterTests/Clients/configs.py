@@ -83,6 +83,7 @@ def topics():
         alter("TOPIC", "all", configs, "INVALID_CONFIG")
     expect(describe("TOPIC", "absent"), "UNKNOWN_TOPIC_OR_PART", "describing an unknown topic")
     expect(describe("TOPIC", "(no name)"), "TOPIC_EXCEPTION", "describing an invalid name")
+    alter("TOPIC", "(no name)", {"retention.ms": "1"}, "TOPIC_EXCEPTION")
     create("__cluster_metadata", {}, "INVALID_REQUEST")
 
 
