@@ -1,4 +1,4 @@
-/// Identifies a request that awaits its response; the coordinator's shell never reuses an id.
+/// Identifies a request that awaits its response; the coordinator's driver never reuses an id.
 package struct PendingRequestID: Hashable, Sendable {
     package var number: UInt64
 

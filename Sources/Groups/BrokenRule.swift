@@ -22,6 +22,6 @@ package enum BrokenRule: String, Sendable, CaseIterable {
     case offsetsInherited
     /// A member replaces a live member with the same instance id.
     case liveStaticMemberReplaced
-    /// The coordinator's shell responds to an offset commit before its record is committed.
+    /// The coordinator's driver responds to an offset commit before its record is committed.
     case respondBeforeCommit
 }

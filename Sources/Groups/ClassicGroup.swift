@@ -120,7 +120,7 @@ struct ClassicGroup: Sendable {
     }
 
     /// The additional memory that the members need after an upgrade to a consumer group.
-    var growthAsConsumerGroup: Int {
+    var additionalBytesAfterUpgrade: Int {
         members.values.reduce(0) { sum, member in
             let topics = member.classicSubscription?.topics.reduce(0) { $0 + $1.footprint } ?? 0
             return sum + topics + member.footprintInConsumerGroup - member.footprint

@@ -39,7 +39,7 @@ extension GroupCoordinator {
             return request.member
         }
         context.isGroupNew = isNew(request.group)
-        initializeGrownTopics(of: request.group)
+        initializeOffsetsOfNewPartitions(of: request.group)
         if let id = try consumerGroups[request.group]?.join(request, &context) { return id }
         guard let classic = classicGroups[request.group] else {
             var group = ConsumerGroup(name: request.group)
@@ -48,7 +48,7 @@ extension GroupCoordinator {
             return id
         }
         // Upgrade the group: the coordinator now also assigns for the classic members.
-        try context.admit(classic.growthAsConsumerGroup, to: request.group)
+        try context.admit(classic.additionalBytesAfterUpgrade, to: request.group)
         var group = try ConsumerGroup(classic, context.topics)
         let id = try group.join(request, &context)
         classic.failParkedRequests(&context)
@@ -135,7 +135,7 @@ extension GroupCoordinator {
         if classicGroups[name] != nil {
             try classicGroups[name]?.join(request, call, &context)
         } else {
-            initializeGrownTopics(of: name)
+            initializeOffsetsOfNewPartitions(of: name)
             var group = ClassicGroup(
                 name: name, metadata: consumerGroups[name]?.metadata ?? GroupMetadata())
             try group.join(request, call, &context)

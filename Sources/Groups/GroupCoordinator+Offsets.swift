@@ -153,7 +153,7 @@ extension GroupCoordinator {
     }
 
     /// Commits offset 0 for partitions added to the group's last topics while it was empty.
-    mutating func initializeGrownTopics(of group: String) {
+    mutating func initializeOffsetsOfNewPartitions(of group: String) {
         guard let known = consumerGroups[group]?.metadata.knownTopics, !known.isEmpty else {
             return
         }

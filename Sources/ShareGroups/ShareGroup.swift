@@ -63,7 +63,7 @@ package struct ShareGroup: Sendable {
     private var cacheEvictionTime = MonotonicTime.distantFuture
 
     /// The estimated memory of a group, a share-partition or a pending read (X5).
-    static let entityFootprint = 2_048
+    static let bytesPerGroupOrPartition = 2_048
     private static let cacheIdleTimeout = Duration.seconds(60)
     private static let boundsCheckInterval = Duration.seconds(10)
     /// A read that has not failed again for this long is considered abandoned.
@@ -74,7 +74,7 @@ package struct ShareGroup: Sendable {
     }
 
     var footprint: Int {
-        (1 + partitions.count + pendingReads.count) * Self.entityFootprint + recordBytes
+        (1 + partitions.count + pendingReads.count) * Self.bytesPerGroupOrPartition + recordBytes
     }
 
     /// The consumers that hold or wait for records.

@@ -9,13 +9,13 @@ import Records
 /// failures.
 ///
 /// A new coordinator passes all committed records to `replay`, then calls `finishLoading`. Soon after any step, the
-/// shell executes the output of `finishStep` and writes `takeRecords`. The state runs ahead of the log: responses are
+/// driver executes the output of `finishStep` and writes `takeRecords`. The state runs ahead of the log: responses are
 /// valid only once all records so far are committed.
 package struct ShareGroupCoordinator: Sendable {
     package private(set) var groups: [String: ShareGroup] = [:]
     private var deadlines = Deadlines<String>()
     private var output = ShareGroupOutput()
-    private var activeGroups: Set<String> = []
+    private var touchedGroups: Set<String> = []
     /// The groups with changes to persist; `pendingRecords` is written before them.
     private var changedGroups: Set<String> = []
     var pendingRecords: [[StoredRecord]] = []
@@ -58,7 +58,7 @@ package struct ShareGroupCoordinator: Sendable {
         case .settings(let group, let settings?):
             groups[group, default: ShareGroup(name: group)].settings = settings
             accounts.setOwner(record.owner, of: group)
-            accounts.charge(ShareGroup.entityFootprint, for: group)
+            accounts.charge(ShareGroup.bytesPerGroupOrPartition, for: group)
         case .header(let key, let header): replayedPartitions[key, default: .init()].header = header
         case .page(let key, let slot, let entries):
             // This broker's metadata may be older than the previous coordinator's.
@@ -105,7 +105,7 @@ package struct ShareGroupCoordinator: Sendable {
     package mutating func finishStep(at time: CoordinatorTime) -> ShareGroupOutput {
         var output = output
         self.output = ShareGroupOutput()
-        for group in activeGroups.sorted() {
+        for group in touchedGroups.sorted() {
             let limits = limits(of: group)
             guard let next = updateGroup(group, { $0.finishStep(at: time, limits, &output) }) else {
                 continue
@@ -116,7 +116,7 @@ package struct ShareGroupCoordinator: Sendable {
                 deadlines.set(group, to: next)
             }
         }
-        activeGroups = []
+        touchedGroups = []
         deadlines.normalize()
         return output
     }
@@ -283,7 +283,8 @@ package struct ShareGroupCoordinator: Sendable {
         guard !partitions.contains(where: { groups[group]?.partitions[$0] != nil }) else { return }
         let (isNew, owner) = (groups[group] == nil, accounts.owner(of: group))
         try accounts.admit(
-            (2 * partitions.count + (isNew ? 1 : 0)) * ShareGroup.entityFootprint, to: group,
+            (2 * partitions.count + (isNew ? 1 : 0)) * ShareGroup.bytesPerGroupOrPartition,
+            to: group,
             by: caller,
             isNew: isNew, else: .groupMaxSizeReached)
         if isNew { groups[group] = ShareGroup(name: group) }
@@ -303,7 +304,7 @@ package struct ShareGroupCoordinator: Sendable {
         return limits
     }
 
-    // MARK: Events from the shell
+    // MARK: Events from the driver
 
     package mutating func completeRead(
         _ outcome: ShareGroupRead.Outcome, of read: ShareGroupRead, at time: CoordinatorTime
@@ -342,7 +343,7 @@ package struct ShareGroupCoordinator: Sendable {
         where groups[group]?.partitions.keys.contains(where: { $0.topic == new.first?.topic })
             == true
         {
-            let growth = new.count * ShareGroup.entityFootprint
+            let growth = new.count * ShareGroup.bytesPerGroupOrPartition
             guard
                 (try? accounts.admit(
                     growth, to: group, by: nil, mayOverdraw: true, else: .groupMaxSizeReached))
@@ -379,7 +380,7 @@ package struct ShareGroupCoordinator: Sendable {
         let before = shareGroup.unfinishedCount
         let result = body(&shareGroup)
         unfinishedCount += shareGroup.unfinishedCount - before
-        activeGroups.insert(group)
+        touchedGroups.insert(group)
         if !shareGroup.changedPartitions.isEmpty { changedGroups.insert(group) }
         accounts.charge(shareGroup.footprint, for: group)
         groups[group] = shareGroup

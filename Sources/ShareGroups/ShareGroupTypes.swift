@@ -94,7 +94,7 @@ package enum AcknowledgeType: Equatable, Sendable {
     case renew
 }
 
-/// A read that the shell must perform for a share group.
+/// A read that the driver must perform for a share group.
 package struct ShareGroupRead: Hashable, Sendable {
     package enum Kind: Hashable, Sendable {
         /// The partition's start and end offsets.
