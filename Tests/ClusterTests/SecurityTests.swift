@@ -11,6 +11,7 @@ extension ClusterTests {
             "every_way_to_sign_in_works_until_it_is_taken_away",
             "controllers_serve_kafka_admin_clients", "kafka_admin_clients_manage_quotas",
             "kafka_admin_clients_reconfigure_brokers",
+            "a_hidden_share_group_is_not_deleted_by_a_retry",
             "rules_decide_and_denials_explain", "quotas_slow_and_say_whose_they_are",
             "limits_count_against_the_client_of_a_forwarded_request",
             "new_certificates_and_restarts_cost_no_record", "denials_can_be_logged_only",

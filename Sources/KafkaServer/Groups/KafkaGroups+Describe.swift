@@ -116,8 +116,10 @@ extension KafkaGroups {
                 guard isConsumerGroup else {
                     return shareGroups.delete(name, part.converting { (_: Void) in .done })
                 }
-                let isShareGroup: ServiceCall<Bool> = part.childCall { result in
-                    // As in Kafka, the deletion needs neither the share coordinator nor permission to describe.
+                // The client's own view omits the topics that it may not describe, and so could look empty.
+                let node = part.caller.authenticated(as: .node, by: .node)
+                let isShareGroup: ServiceCall<Bool> = part.childCall(as: node) { result in
+                    // As in Kafka, the deletion does not need the share coordinator.
                     guard case .success(true) = result else {
                         return partition.perform(part) { .deleteGroup(name, $0) }
                     }

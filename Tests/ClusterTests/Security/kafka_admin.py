@@ -15,7 +15,7 @@ from secured import CONTROLLER, HOST, SecuredCluster, basic, certify, eventually
 
 DENIED, INVALID_REQUEST, THROTTLED, INVALID_UPDATE, OTHER_CLUSTER = 31, 42, 89, 95, 104
 OTHER_ENDPOINT, DUPLICATE_VOTER, VOTER_NOT_FOUND = 114, 126, 127
-INVALID_CONFIG = 40
+INVALID_CONFIG, POLICY_VIOLATION = 40, 44
 
 
 def request(connection, name, version, **values):
@@ -209,3 +209,22 @@ def kafka_admin_clients_reconfigure_brokers(binary):
         eventually("a connection is rejected", lambda: is_rejected(cluster))
         assert alter("", "max.connection.creation.rate", None) == 0
         eventually("connections are accepted", lambda: not any(is_rejected(cluster) for _ in range(5)))
+
+
+def a_hidden_share_group_is_not_deleted_by_a_retry(binary):
+    with SecuredCluster(binary, brokers=[1]) as cluster:
+        cluster.run("topic create jobs")
+        admin = cluster.connect("SSL", 1, "admin")
+        eventually("there is a coordinator", lambda: not errors(admin, "FindCoordinator", 3, key="g", keyType=0))
+        eventually("the share group has an offset", lambda: not errors(
+            admin, "AlterShareGroupOffsets", 0, groupID="g", name="jobs", startOffset=0))
+        partition = {"partition_index": 0, "committed_offset": 0, "committed_leader_epoch": -1, "committed_metadata": ""}
+        eventually("the consumer group has an offset", lambda: not request(
+            admin, "OffsetCommit", 8, group_id="g", generation_id_or_member_epoch=-1, member_id="", group_instance_id=None,
+            topics=[{"name": "jobs", "partitions": [partition]}])["topics"][0]["partitions"][0]["error_code"])
+        # This user may not describe the topic, and so sees a share group without offsets.
+        cluster.run("acl add --user janitor --allow delete --group g")
+        cluster.add_user("janitor")
+        janitor = authenticate(cluster, "janitor", 1)
+        for _ in range(2):
+            assert errors(janitor, "DeleteGroups", 2, groupIDs="g") == {POLICY_VIOLATION}

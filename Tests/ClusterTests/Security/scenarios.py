@@ -22,7 +22,8 @@ import contract
 import keystores
 from compatibility import old_versions_and_rejections_match_kafka
 from kafka_admin import (
-    controllers_serve_kafka_admin_clients, kafka_admin_clients_manage_quotas, kafka_admin_clients_reconfigure_brokers)
+    a_hidden_share_group_is_not_deleted_by_a_retry, controllers_serve_kafka_admin_clients,
+    kafka_admin_clients_manage_quotas, kafka_admin_clients_reconfigure_brokers)
 from scram import check_that_a_proof_cannot_be_replayed
 from secured import BROKERS, CONTROLLER, SecuredCluster, basic, certify, eventually
 
