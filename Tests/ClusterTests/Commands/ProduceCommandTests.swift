@@ -84,9 +84,9 @@ extension ClusterTests {
                     "topic", "create", "t", "--config", "cleanup.policy=compact")
                 let keyless = Data(String(repeating: "a\n", count: 1_000).utf8)
                 let refused = try await produce(cluster, keyless, "t", "--rate", "20")
-                #expect(
-                    refused.exitCode == 1 && refused.errors.contains("line 1: "),
-                    "\(refused.errors)")
+                #expect(refused.exitCode == 1)
+                #expect(refused.errors.contains("INVALID_RECORD"), "\(refused.errors)")
+                #expect(refused.errors.contains("reading stopped after"), "\(refused.errors)")
                 #expect(!refused.errors.contains("after line 1000"), "\(refused.errors)")
             }
         }
