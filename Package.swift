@@ -190,8 +190,9 @@ let package = Package(
         module(
             "BenchCommands",
             [
-                "CommandSupport", "Configuration", "Controller", "Essentials", "Metadata",
-                "Millrace", "Quorum", "Raft", "Storage", nioCore, hashTrees, arguments,
+                "CommandSupport", "Configuration", "Controller", "Essentials", "KafkaWire",
+                "Metadata", "Millrace", "Quorum", "Raft", "Records", "Storage", nioCore, nioPosix,
+                hashTrees, arguments,
             ]),
         module(
             "LocalCommands",

@@ -37,21 +37,19 @@ struct BenchTopicOptions: ParsableArguments {
     var keepTopic = false
 
     /// Runs `body` with the given topic, or with a temporary one that is deleted afterwards.
-    func withTopic<Result>(
-        _ client: MillraceClient, _ body: (TopicDescription) async throws -> Result
+    func withTopic<Client: BenchClient, Result>(
+        _ client: Client, _ body: (Client.Topic) async throws -> Result
     ) async throws -> Result {
-        let admin = Admin(client: client)
-        if let topic { return try await body(try await admin.describeTopic(topic)) }
+        if let topic { return try await body(try await client.describeTopic(topic, isNew: false)) }
         let name = "bench-\(UInt32.random(in: 0 ... .max))"
-        _ = try await admin.createTopic(
-            NewTopic(name: name, partitions: partitions, replicationFactor: replicationFactor))
-        let description = try await admin.waitForLeaders(name)
+        try await client.createTopic(
+            name, partitions: partitions, replicationFactor: replicationFactor)
         do {
-            let result = try await body(description)
-            if !keepTopic { try await admin.deleteTopic(name) }
+            let result = try await body(try await client.describeTopic(name, isNew: true))
+            if !keepTopic { try await client.deleteTopic(name) }
             return result
         } catch {
-            if !keepTopic { try? await admin.deleteTopic(name) }
+            if !keepTopic { try? await client.deleteTopic(name) }
             throw error
         }
     }

@@ -40,6 +40,13 @@ struct BenchCompareCommand: AsyncParsableCommand {
     @Option(help: "Number of runs per cluster.")
     var runs = 5
 
+    @Option(
+        name: .customLong("protocol"),
+        help: ArgumentHelp(
+            "The client protocol for both clusters. Use 'kafka' to compare with any Kafka cluster.",
+            valueName: "protocol"))
+    var wire: BenchProtocolOptions.Name?
+
     @OptionGroup var output: OutputOptions
 
     @Argument(
@@ -51,11 +58,15 @@ struct BenchCompareCommand: AsyncParsableCommand {
         guard (1...1000).contains(runs) else {
             throw ValidationError("--runs must be between 1 and 1000.")
         }
+        guard wire == nil || !benchmark.contains(where: { $0.hasPrefix("--protocol") }) else {
+            throw ValidationError("Specify --protocol only once.")
+        }
         for isFirst in [true, false] { _ = try command(onFirst: isFirst) }
     }
 
     private func command(onFirst isFirst: Bool) throws -> any Benchmark {
         var arguments = benchmark + ["--bootstrap", isFirst ? first : second]
+        if let wire { arguments += ["--protocol", wire.rawValue] }
         if let file = isFirst ? firstClusterJSON : secondClusterJSON {
             arguments += ["--cluster-json", file]
         }

@@ -3,7 +3,6 @@ import CommandSupport
 import Essentials
 import Glibc
 import Millrace
-import NIOCore
 
 /// `millrace bench consume`: measures the throughput of one or more consumers that read a whole topic.
 struct BenchConsumeCommand: Benchmark {
@@ -57,6 +56,7 @@ struct BenchConsumeCommand: Benchmark {
     var slowBroker: Int32?
 
     @OptionGroup var cluster: BenchClusterOptions
+    @OptionGroup var wire: BenchProtocolOptions
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
 
@@ -67,83 +67,69 @@ struct BenchConsumeCommand: Benchmark {
         guard slowBroker == nil || cluster.clusterJSON != nil else {
             throw ValidationError("--slow-broker requires --cluster-json.")
         }
+        guard wire.name != .kafka || (rack == nil && readFrom ?? .leader == .leader) else {
+            throw ValidationError(
+                "--protocol kafka fetches only from leaders. Remove --rack and --read-from.")
+        }
     }
 
     func run() async throws { try await measure().print(output.output) }
 
     func measure() async throws -> BenchReport {
         let processes = try cluster.cluster()
+        return try await wire.withClient(client) { try await measure($0, processes) }
+    }
+
+    private func measure(
+        _ client: some BenchClient, _ processes: BenchCluster?
+    ) async throws -> BenchReport {
         let slowPID = try slowBroker.flatMap { try processes?.pid(of: "broker", id: $0) }
-        return try await client.withClient { client in
-            let description = try await Admin(client: client).describeTopic(topic)
-            let usage = BenchResourceUsage.Start(processes)
-            let start = SystemClock.now
-            let (reads, times) = try await Self.withSlowProcess(slowPID) {
-                try await withThrowingTaskGroup(of: (ReadTotals, Duration).self) { group in
-                    for _ in 0..<consumers {
-                        group.addTask {
-                            (try await read(description, client), SystemClock.now - start)
-                        }
+        let description = try await client.describeTopic(topic, isNew: false)
+        let usage = BenchResourceUsage.Start(processes)
+        let start = SystemClock.now
+        let (reads, times) = try await Self.withSlowProcess(slowPID) {
+            try await withThrowingTaskGroup(of: (BenchReadTotals, Duration).self) { group in
+                for _ in 0..<consumers {
+                    group.addTask {
+                        let read = try await client.read(
+                            description, consumerConfiguration, limit: records ?? .max)
+                        return (read, SystemClock.now - start)
                     }
-                    var reads: [ReadTotals] = []
-                    var times: [Duration] = []
-                    for try await (read, time) in group {
-                        reads.append(read)
-                        times.append(time)
-                    }
-                    return (reads, times)
                 }
+                var reads: [BenchReadTotals] = []
+                var times: [Duration] = []
+                for try await (read, time) in group {
+                    reads.append(read)
+                    times.append(time)
+                }
+                return (reads, times)
             }
-            let time = SystemClock.now - start
-            let used = usage.end()
-            let bytes = reads.reduce(0) { $0 + $1.bytes }
-            var report = BenchReport()
-            report.add("topic", "Topic", topic)
-            report.add("partitions", "Partitions", description.partitions.count)
-            report.add(
-                Throughput(records: reads.reduce(0) { $0 + $1.records }, bytes: bytes, time: time))
-            if consumers > 1 {
-                report.add("consumers", "Consumers", consumers)
-                report.add(
-                    "consumerSeconds", "Seconds per consumer",
-                    times.map { (Double($0.milliseconds) / 1000) })
-            }
-            report.add(used, bytes: bytes)
-            return report
         }
+        let time = SystemClock.now - start
+        let used = usage.end()
+        let bytes = reads.reduce(0) { $0 + $1.bytes }
+        var report = BenchReport()
+        report.add("topic", "Topic", topic)
+        report.add("partitions", "Partitions", description.partitionCount)
+        report.add(
+            Throughput(records: reads.reduce(0) { $0 + $1.records }, bytes: bytes, time: time))
+        if consumers > 1 {
+            report.add("consumers", "Consumers", consumers)
+            report.add(
+                "consumerSeconds", "Seconds per consumer",
+                times.map { (Double($0.milliseconds) / 1000) })
+        }
+        report.add(used, bytes: bytes)
+        return report
     }
 
-    private struct ReadTotals: Sendable {
-        var records = 0
-        var bytes = 0
-    }
-
-    private func read(_ description: TopicDescription, _ client: MillraceClient) async throws
-        -> ReadTotals
-    {
+    private var consumerConfiguration: ConsumerConfiguration {
         var configuration = ConsumerConfiguration()
-        configuration.stopsAtEnd = true
-        configuration.autoOffsetReset = .earliest
         configuration.fetchBytes = fetchBytes
         configuration.prefetchBytes = 2 * fetchBytes
         configuration.rack = rack
         configuration.replicaSelector = readFrom?.selector
-        let consumer = try Consumer(
-            client: client,
-            partitions: description.partitions.map {
-                ConsumerAssignment(topic: topic, partition: $0.partition)
-            }, configuration: configuration)
-        var read = ReadTotals()
-        let limit = records ?? .max
-        for try await records in consumer {
-            try records.forEach { record in
-                read.records += 1
-                read.bytes += record.value?.readableBytes ?? 0
-            }
-            if read.records >= limit { break }
-        }
-        await consumer.close()
-        return read
+        return configuration
     }
 
     /// Runs `body` while the process `pid`, if given, is paused 90% of the time.

@@ -46,6 +46,7 @@ struct BenchLatencyCommand: Benchmark {
     @OptionGroup var topic: BenchTopicOptions
     @OptionGroup var batches: BatchOptions
     @OptionGroup var cluster: BenchClusterOptions
+    @OptionGroup var wire: BenchProtocolOptions
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
 
@@ -61,39 +62,41 @@ struct BenchLatencyCommand: Benchmark {
 
     func measure() async throws -> BenchReport {
         let processes = try cluster.cluster()
-        return try await client.withClient { client in
-            try await topic.withTopic(client) { topic in
-                let usage = BenchResourceUsage.Start(processes)
-                let (latencies, failed) =
-                    endToEnd
-                    ? try await measureEndToEnd(client, topic)
-                    : try await measureAcknowledgements(client, topic)
-                let used = usage.end()
-                var report = BenchReport()
-                report.add("topic", "Topic", topic.name)
-                report.add("partitions", "Partitions", topic.partitions.count)
-                report.add(
-                    "replicationFactor", "Replicas", topic.partitions.first?.replicas.count ?? 0)
-                report.add("acks", "Acks", batches.acks.acks.rawValue)
-                report.add("size", "Value size", size, unit: " bytes")
-                report.add("measures", "Latency type", endToEnd ? "end to end" : "acknowledgement")
-                if !endToEnd { report.add("rate", "Rate", rate, unit: " records/s") }
-                report.add("records", "Records", latencies.count)
-                report.add("failed", "Failed", failed)
-                report.add(latencies)
-                report.add(used, bytes: 0)
-                return report
-            }
+        return try await wire.withClient(client) { try await measure($0, processes) }
+    }
+
+    private func measure(
+        _ client: some BenchClient, _ processes: BenchCluster?
+    ) async throws -> BenchReport {
+        try await topic.withTopic(client) { topic in
+            let producer = try await client.makeProducer(for: topic, batches.configuration)
+            let usage = BenchResourceUsage.Start(processes)
+            let (latencies, failed) =
+                endToEnd
+                ? try await measureEndToEnd(producer)
+                : try await measureAcknowledgements(producer)
+            let used = usage.end()
+            var report = BenchReport()
+            report.add("topic", "Topic", topic.name)
+            report.add("partitions", "Partitions", topic.partitionCount)
+            report.add(
+                "replicationFactor", "Replicas", topic.replicaCount)
+            report.add("acks", "Acks", batches.acks.acks.rawValue)
+            report.add("size", "Value size", size, unit: " bytes")
+            report.add("measures", "Latency type", endToEnd ? "end to end" : "acknowledgement")
+            if !endToEnd { report.add("rate", "Rate", rate, unit: " records/s") }
+            report.add("records", "Records", latencies.count)
+            report.add("failed", "Failed", failed)
+            report.add(latencies)
+            report.add(used, bytes: 0)
+            return report
         }
     }
 
     /// Measures the latency from each record's scheduled send time to its acknowledgement.
     private func measureAcknowledgements(
-        _ client: MillraceClient, _ topic: TopicDescription
+        _ producer: any BenchProducer
     ) async throws -> (DurationHistogram, failed: Int) {
-        let producer = try Producer(client: client, configuration: batches.configuration)
-        let name = topic.name
-        try await producer.waitUntilReady(for: name)
         let shared = SharedResults()
         var payload = BenchPayload(size: size)
         let interval = Duration.seconds(1) / rate
@@ -104,21 +107,22 @@ struct BenchLatencyCommand: Benchmark {
             sleep(until: due)
             let isCounted = due >= warmupEnd
             while try !payload.next({ value in
-                try producer.enqueue(topic: name, value: value) { result in
+                try producer.enqueue(value, partition: nil) { isAcknowledged in
                     guard isCounted else { return }
                     let latency = SystemClock.now - due
                     shared.state.withLock { state in
-                        switch result {
-                        case .success: state.latencies.add(latency)
-                        case .failure: state.failed += 1
+                        if isAcknowledged {
+                            state.latencies.add(latency)
+                        } else {
+                            state.failed += 1
                         }
                     }
                 }
             }) {
-                try await producer.waitUntilReady(for: name)
+                try await producer.waitUntilReady()
             }
         }
-        await producer.close()
+        try await producer.close()
         return shared.state.withLock { ($0.latencies, $0.failed) }
     }
 
@@ -129,18 +133,9 @@ struct BenchLatencyCommand: Benchmark {
 
     /// Measures the latency from `send` until a waiting consumer receives the record, one record at a time.
     private func measureEndToEnd(
-        _ client: MillraceClient, _ topic: TopicDescription
+        _ producer: any BenchProducer
     ) async throws -> (DurationHistogram, failed: Int) {
-        let producer = try Producer(client: client, configuration: batches.configuration)
-        let sent = try await producer.send(
-            ProducerRecord(topic: topic.name, partition: 0, value: "first"))
-        let consumer = try Consumer(
-            client: client,
-            partitions: [
-                ConsumerAssignment(
-                    topic: topic.name, partition: 0, start: .offset(sent.offset + 1))
-            ])
-        var iterator = consumer.makeAsyncIterator()
+        var tail = try await producer.makeTail()
         var latencies = DurationHistogram.benchmark
         var payload = BenchPayload(size: size)
         let start = SystemClock.now
@@ -149,13 +144,13 @@ struct BenchLatencyCommand: Benchmark {
             let begin = SystemClock.now
             guard begin < end else { break }
             let isAccepted = try payload.next {
-                try producer.enqueue(topic: topic.name, partition: 0, value: $0)
+                try producer.enqueue($0, partition: 0, completion: nil)
             }
-            guard isAccepted, try await iterator.next() != nil else { break }
+            guard isAccepted, try await tail.next() else { break }
             if begin >= start + .seconds(warmup) { latencies.add(SystemClock.now - begin) }
         }
-        await consumer.close()
-        await producer.close()
+        await tail.close()
+        try await producer.close()
         return (latencies, 0)
     }
 

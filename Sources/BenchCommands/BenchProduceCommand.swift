@@ -24,6 +24,7 @@ struct BenchProduceCommand: Benchmark {
     @OptionGroup var topic: BenchTopicOptions
     @OptionGroup var batches: BatchOptions
     @OptionGroup var cluster: BenchClusterOptions
+    @OptionGroup var wire: BenchProtocolOptions
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
 
@@ -39,29 +40,33 @@ struct BenchProduceCommand: Benchmark {
 
     func measure() async throws -> BenchReport {
         let processes = try cluster.cluster()
-        return try await client.withClient { client in
-            try await topic.withTopic(client) { try await measure(client, $0, processes) }
-        }
+        return try await wire.withClient(client) { try await measure($0, processes) }
     }
 
     private func measure(
-        _ client: MillraceClient, _ topic: TopicDescription, _ processes: BenchCluster?
+        _ client: some BenchClient, _ processes: BenchCluster?
+    ) async throws -> BenchReport {
+        try await topic.withTopic(client) { try await measure(client, $0, processes) }
+    }
+
+    private func measure<Client: BenchClient>(
+        _ client: Client, _ topic: Client.Topic, _ processes: BenchCluster?
     ) async throws -> BenchReport {
         let count = DeliveryCounter()
         var configuration = batches.configuration
         configuration.onDelivery = { count.add($0) }
-        let producer = try Producer(client: client, configuration: configuration)
-        let name = topic.name
-        try await producer.waitUntilReady(for: name)
+        let producer = try await client.makeProducer(for: topic, configuration)
         var payload = BenchPayload(size: size)
         let total = records
         func send(_ count: Int) async throws {
             for _ in 0..<count {
-                while try !payload.next({ try producer.enqueue(topic: name, value: $0) }) {
-                    try await producer.waitUntilReady(for: name)
+                while try !payload.next({
+                    try producer.enqueue($0, partition: nil, completion: nil)
+                }) {
+                    try await producer.waitUntilReady()
                 }
             }
-            await producer.flush()
+            try await producer.flush()
         }
         try await send(warmupRecords ?? total / 10)
 
@@ -70,15 +75,15 @@ struct BenchProduceCommand: Benchmark {
         try await send(total)
         let time = SystemClock.now - start
         let used = usage.end()
-        await producer.close()
+        try await producer.close()
         if let error = count.firstError {
             throw CommandFailure(
                 "\(count.failed) records failed: \(error.message) (\(error.code))")
         }
         var report = BenchReport()
-        report.add("topic", "Topic", name)
-        report.add("partitions", "Partitions", topic.partitions.count)
-        report.add("replicationFactor", "Replicas", topic.partitions.first?.replicas.count ?? 0)
+        report.add("topic", "Topic", topic.name)
+        report.add("partitions", "Partitions", topic.partitionCount)
+        report.add("replicationFactor", "Replicas", topic.replicaCount)
         report.add("acks", "Acks", batches.acks.acks.rawValue)
         report.add("size", "Value size", size, unit: " bytes")
         report.add(Throughput(records: total, bytes: total * size, time: time))
