@@ -11,6 +11,8 @@ package struct FlushTicket: Sendable {
 
         /// Whether the file was trimmed since its last sync.
         let isTrimmed: Bool
+        /// Whether the older pages stay in the page cache after a bulk write.
+        let keepsCache: Bool
 
         var size: Int { range.upperBound }
 
@@ -27,11 +29,25 @@ package struct FlushTicket: Sendable {
             }
             try file.syncData()
         }
+
+        /// Drops the segment from the page cache after a bulk write, except for its tail; call it after the sync.
+        ///
+        /// The next appends then reuse these pages, which costs far less than new ones and evicts nothing that
+        /// consumers need.
+        func dropCacheAfterBulkWrite() {
+            let end = size - FlushTicket.cachedTailBytes
+            guard !keepsCache, range.count >= FlushTicket.bulkBytes, end > 0 else { return }
+            file.dropCache(below: end)
+        }
     }
 
     /// Larger ranges are written in chunks, so that other syncs need not wait for all of it.
     private static let largeBytes = 1 << 20
     private static let chunkBytes = 1 << 20
+    /// The smallest flush that counts as a bulk write.
+    private static let bulkBytes = 64 << 10
+    /// The end of a segment that always stays cached, for the consumers and followers that a new leader takes over.
+    private static let cachedTailBytes = 1 << 20
 
     /// The log's generation; a truncation invalidates the ticket.
     let generation: UInt64
@@ -67,7 +83,10 @@ package struct FlushTicket: Sendable {
             }
             // S7: a segment counts only once its directory entry is durable.
             if directoryChanges != nil { try folder.sync() }
-            for work in work { try work.sync() }
+            for work in work {
+                try work.sync()
+                work.dropCacheAfterBulkWrite()
+            }
         } catch {
             // Only this log's folder was removed.
             if error.code == ENOENT { throw .io(error) }
@@ -108,7 +127,10 @@ package struct FlushTicket: Sendable {
                 for ticket in staged { try ticket.folder.installEpochs() }
             }
             try volume.sync()
-            for ticket in tickets { ticket.folder.markSynced() }
+            for ticket in tickets {
+                ticket.folder.markSynced()
+                for work in ticket.work { work.dropCacheAfterBulkWrite() }
+            }
         } catch {
             // It is unknown which log lost data.
             for ticket in tickets { ticket.health.fail("\(error)") }
@@ -130,8 +152,11 @@ package struct FlushTicket: Sendable {
 extension Log {
     /// Returns a ticket for the pending syncs, to be performed on another thread and passed to `completeFlush`.
     ///
-    /// - Parameter withEpochs: whether to update the epoch file even if that could wait.
-    package func prepareFlush(withEpochs: Bool = false) -> FlushTicket {
+    /// - Parameters:
+    ///   - withEpochs: whether to update the epoch file even if that could wait.
+    ///   - keepsCache: pass false if no reader is expected; a flush of 64 KiB or more then drops all but the last
+    ///     1 MiB of the segment from the page cache.
+    package func prepareFlush(withEpochs: Bool = false, keepsCache: Bool = true) -> FlushTicket {
         guard !isUnwritten else {
             return FlushTicket(
                 generation: generation, end: logEndOffset, folder: files, health: health, work: [])
@@ -147,7 +172,7 @@ extension Log {
                     FlushTicket.SegmentSync(
                         file: try segment.open(), segment: segment.baseOffset,
                         range: min(segment.durableSize, segment.size)..<segment.size,
-                        isTrimmed: segment.isTrimUnsynced))
+                        isTrimmed: segment.isTrimUnsynced, keepsCache: keepsCache))
             } catch {
                 failure = error
             }

@@ -54,6 +54,33 @@ import Testing
     #expect(again.logEndOffset == 36)
 }
 
+@Test(arguments: [false, true])
+func aBulkFlushWithoutReadersKeepsOnlyTheTailCached(syncsVolume: Bool) throws {
+    let directory = try TemporaryDirectory()
+    let disk = FaultyDisk()
+    let (log, _) = try Log.open(at: directory.path, fileSystem: disk, afterCleanShutdown: false)
+    /// Appends and flushes, and returns the calls that dropped pages.
+    func drops(afterAppending size: Int, keepsCache: Bool) throws -> [String] {
+        try log.append(size: size)
+        let before = disk.calls.count
+        let ticket = log.prepareFlush(keepsCache: keepsCache)
+        if syncsVolume, let volume = try disk.volume(of: directory.path) {
+            try FlushTicket.perform([ticket], on: volume)
+        } else {
+            try ticket.perform()
+        }
+        log.completeFlush(ticket)
+        return disk.calls[before...].filter { $0.hasPrefix("drop") }
+    }
+    #expect(try drops(afterAppending: 600_000, keepsCache: false).isEmpty)
+    #expect(try drops(afterAppending: 600_000, keepsCache: true).isEmpty)
+    #expect(try drops(afterAppending: 1_000, keepsCache: false).isEmpty)
+    let calls = try drops(afterAppending: 100_000, keepsCache: false)
+    #expect(calls.count == 1)
+    #expect(calls.first?.hasPrefix("drop below \(log.byteCount - (1 << 20)) ") == true, "\(calls)")
+    #expect(try log.isWhole())
+}
+
 /// S3, S4: zeros after the last batch are neither records nor corruption.
 @Test func aLogThatIsSyncedOftenIsFilledWithZerosAhead() throws {
     let directory = try TemporaryDirectory()

@@ -358,8 +358,8 @@ private final class FaultyFile: File {
         try file.sync()
     }
 
-    func dropCache() {
-        _ = disk.failure("drop", path)
-        file.dropCache()
+    func dropCache(below end: Int?) {
+        _ = disk.failure(end.map { "drop below \($0)" } ?? "drop", path)
+        file.dropCache(below: end)
     }
 }

@@ -160,6 +160,8 @@ package final class FollowingReplica: @unchecked Sendable {
     var core: PartitionFollower
     /// The reason for the last logged replication failure.
     var lastWarning: String?
+    /// When a client last read from this follower (KIP-392).
+    var lastClientRead: MonotonicTime?
 
     init(_ core: PartitionFollower) {
         self.core = core

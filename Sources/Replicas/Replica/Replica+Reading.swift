@@ -55,6 +55,7 @@ extension Replica {
             throw unavailable()
         }
         try check(currentLeaderEpoch, against: leaderEpoch)
+        follower?.lastClientRead = shard.now
         // Only the leader can tell that an offset is out of range.
         if leader == nil, offset > highWatermark { throw laggingError(offset) }
         guard offset >= log.logStartOffset, offset <= log.logEndOffset else {

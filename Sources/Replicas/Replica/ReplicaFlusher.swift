@@ -90,11 +90,22 @@ struct ReplicaFlusher: ReplicaComponent {
     func takeScheduled() -> (ticket: FlushTicket, flusher: LogFlusher)? {
         replica.flushState.isScheduled = false
         guard let opened = replica.inService, replica.flushState.begin() else { return nil }
-        let ticket = opened.log.prepareFlush()
+        let ticket = opened.log.prepareFlush(keepsCache: expectsReaders)
         replica.flushState.intervalStart = shard.now
         replica.flushState.requestedEnd = ticket.end
         return (ticket, opened.disk.flusher)
     }
+
+    /// Whether the records are likely to be read soon: by consumers, followers or the cleaner.
+    private var expectsReaders: Bool {
+        guard let follower = replica.follower, replica.settings.compaction == nil else {
+            return true
+        }
+        return follower.lastClientRead.map { shard.now - $0 < Self.readerIdleTime } ?? false
+    }
+
+    /// How long after its last client read a follower keeps new records in the page cache.
+    private static let readerIdleTime = Duration.seconds(60)
 
     func completed(_ ticket: FlushTicket, _ result: Result<Void, LogError>) {
         eventLoop.preconditionInEventLoop()

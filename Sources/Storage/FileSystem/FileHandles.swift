@@ -353,8 +353,8 @@ private final class LimitedFile: File {
         markDurable(changes)
     }
 
-    func dropCache() {
-        (try? open())?.file.dropCache()
+    func dropCache(below end: Int?) {
+        (try? open())?.file.dropCache(below: end)
     }
 }
 

@@ -305,9 +305,9 @@ private final class LocalFile: File {
         try systemCall(.sync, path) { fsync(descriptor) }
     }
 
-    func dropCache() {
+    func dropCache(below end: Int?) {
         // Some file systems ignore this, and the next read may then come from the cache.
-        _ = posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED)
+        _ = posix_fadvise(descriptor, 0, off_t(end ?? 0), POSIX_FADV_DONTNEED)
     }
 }
 
