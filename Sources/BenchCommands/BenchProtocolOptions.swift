@@ -11,6 +11,11 @@ struct BenchProtocolOptions: ParsableArguments {
         name: .customLong("protocol"),
         help: ArgumentHelp(
             "The client protocol. 'kafka' works with any Kafka cluster, without TLS or authentication.",
+            discussion: """
+                With 'kafka', --batch-bytes, --linger-ms, --request-bytes and --fetch-bytes act as the Java client's \
+                batch.size, linger.ms, max.request.size and max.partition.fetch.bytes. A request then has one batch \
+                per partition, so do not lower --request-bytes to imitate Kafka's clients.
+                """,
             valueName: "protocol"))
     var name = Name.grpc
 
