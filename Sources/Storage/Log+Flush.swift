@@ -30,14 +30,15 @@ package struct FlushTicket: Sendable {
             try file.syncData()
         }
 
-        /// Drops the segment from the page cache after a bulk write, except for its tail; call it after the sync.
+        /// Drops a bulk write from the page cache, except for the segment's tail; call it after the sync.
         ///
         /// The next appends then reuse these pages, which costs far less than new ones and evicts nothing that
         /// consumers need.
         func dropCacheAfterBulkWrite() {
             let end = size - FlushTicket.cachedTailBytes
             guard !keepsCache, range.count >= FlushTicket.bulkBytes, end > 0 else { return }
-            file.dropCache(below: end)
+            // The acknowledgement waits for this call, so it must not walk a whole cached segment.
+            file.dropCache(in: max(0, range.lowerBound - FlushTicket.dropOverlapBytes)..<end)
         }
     }
 
@@ -48,6 +49,8 @@ package struct FlushTicket: Sendable {
     private static let bulkBytes = 64 << 10
     /// The end of a segment that always stays cached, for the consumers and followers that a new leader takes over.
     private static let cachedTailBytes = 1 << 20
+    /// How far before a flush pages are dropped: the previous tail, and a large folio that straddled its start.
+    private static let dropOverlapBytes = 4 << 20
 
     /// The log's generation; a truncation invalidates the ticket.
     let generation: UInt64
@@ -154,8 +157,8 @@ extension Log {
     ///
     /// - Parameters:
     ///   - withEpochs: whether to update the epoch file even if that could wait.
-    ///   - keepsCache: pass false if no reader is expected; a flush of 64 KiB or more then drops all but the last
-    ///     1 MiB of the segment from the page cache.
+    ///   - keepsCache: pass false if no reader is expected; a flush of 64 KiB or more then drops the new records
+    ///     from the page cache, except for the last 1 MiB of the segment.
     package func prepareFlush(withEpochs: Bool = false, keepsCache: Bool = true) -> FlushTicket {
         guard !isUnwritten else {
             return FlushTicket(

@@ -76,8 +76,14 @@ func aBulkFlushWithoutReadersKeepsOnlyTheTailCached(syncsVolume: Bool) throws {
     #expect(try drops(afterAppending: 600_000, keepsCache: true).isEmpty)
     #expect(try drops(afterAppending: 1_000, keepsCache: false).isEmpty)
     let calls = try drops(afterAppending: 100_000, keepsCache: false)
-    #expect(calls.count == 1)
-    #expect(calls.first?.hasPrefix("drop below \(log.byteCount - (1 << 20)) ") == true, "\(calls)")
+    let name = "00000000000000000000.log"
+    #expect(calls == ["drop 0..<\(log.byteCount - (1 << 20)) \(name)"])
+
+    // The cost of a drop does not grow with what was cached earlier.
+    _ = try drops(afterAppending: 5_000_000, keepsCache: true)
+    let start = log.byteCount - (4 << 20)
+    let bounded = try drops(afterAppending: 100_000, keepsCache: false)
+    #expect(bounded == ["drop \(start)..<\(log.byteCount - (1 << 20)) \(name)"])
     #expect(try log.isWhole())
 }
 

@@ -358,8 +358,8 @@ private final class FaultyFile: File {
         try file.sync()
     }
 
-    func dropCache(below end: Int?) {
-        _ = disk.failure(end.map { "drop below \($0)" } ?? "drop", path)
-        file.dropCache(below: end)
+    func dropCache(in range: Range<Int>?) {
+        _ = disk.failure(range.map { "drop \($0)" } ?? "drop", path)
+        file.dropCache(in: range)
     }
 }

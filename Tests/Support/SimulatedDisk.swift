@@ -468,7 +468,7 @@ private final class SimulatedFile: File {
         try syncData()
     }
 
-    func dropCache(below end: Int?) {
+    func dropCache(in range: Range<Int>?) {
         _ = try? disk.file("drop", path, boot, changes: false) { _ in inode.dropCache() }
     }
 }

@@ -157,5 +157,5 @@ private final class FencedFile: File {
 
     func prefetch(_ range: Range<Int>) { base.prefetch(range) }
 
-    func dropCache(below end: Int?) { base.dropCache(below: end) }
+    func dropCache(in range: Range<Int>?) { base.dropCache(in: range) }
 }

@@ -353,8 +353,10 @@ private final class LimitedFile: File {
         markDurable(changes)
     }
 
-    func dropCache(below end: Int?) {
-        (try? open())?.file.dropCache(below: end)
+    func dropCache(in range: Range<Int>?) {
+        // Dropping a range is only an optimization, which is not worth reopening the file.
+        let file = range == nil ? (try? open())?.file : state.withLock { $0.file }
+        file?.dropCache(in: range)
     }
 }
 

@@ -98,10 +98,10 @@ package protocol File: AnyObject, Sendable {
     func syncData() throws(FileError)
     /// Makes the file's data and metadata durable (`fsync`).
     func sync() throws(FileError)
-    /// Drops the clean pages below `end` from the page cache, so that the next read comes from the disk.
+    /// Drops the clean pages in `range` from the page cache, so that the next read comes from the disk.
     ///
-    /// - Parameter end: a position above 0, or `nil` for the whole file.
-    func dropCache(below end: Int?)
+    /// - Parameter range: a non-empty range, or `nil` for the whole file.
+    func dropCache(in range: Range<Int>?)
 }
 
 extension FileSystem {
@@ -117,10 +117,10 @@ extension File {
 
     package func writeBack(_ range: Range<Int>, waits: Bool) throws(FileError) {}
 
-    package func dropCache(below end: Int?) {}
+    package func dropCache(in range: Range<Int>?) {}
 
     /// Drops all of the file's clean pages from the page cache.
-    package func dropCache() { dropCache(below: nil) }
+    package func dropCache() { dropCache(in: nil) }
 
     package func readCached(
         into buffer: UnsafeMutableRawBufferPointer, at position: Int

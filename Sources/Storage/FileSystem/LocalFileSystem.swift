@@ -305,9 +305,11 @@ private final class LocalFile: File {
         try systemCall(.sync, path) { fsync(descriptor) }
     }
 
-    func dropCache(below end: Int?) {
+    func dropCache(in range: Range<Int>?) {
         // Some file systems ignore this, and the next read may then come from the cache.
-        _ = posix_fadvise(descriptor, 0, off_t(end ?? 0), POSIX_FADV_DONTNEED)
+        _ = posix_fadvise(
+            descriptor, off_t(range?.lowerBound ?? 0), off_t(range?.count ?? 0), POSIX_FADV_DONTNEED
+        )
     }
 }
 
