@@ -245,7 +245,7 @@ extension ClientCore {
                 + " 0 to \(count - 1)")
     }
 
-    private static func sleep(_ pause: Duration) async throws(MillraceError) {
+    static func sleep(_ pause: Duration) async throws(MillraceError) {
         do {
             try await Task.sleep(for: pause)
         } catch {

@@ -150,15 +150,18 @@ package struct ClientOptions: ParsableArguments {
 extension Admin {
     /// Waits up to 10 seconds until every partition of a topic has a leader.
     ///
-    /// - Parameter count: The expected number of partitions, because a broker's metadata may lag.
-    package func waitForLeaders(_ topic: String, partitions count: Int = 1) async throws
-        -> TopicDescription
-    {
+    /// A broker's metadata may lag, and then shows fewer partitions or a deleted topic of the same name.
+    /// - Parameters:
+    ///   - id: The expected topic id, if known.
+    ///   - count: The expected number of partitions.
+    package func waitForLeaders(
+        _ topic: String, id: String? = nil, partitions count: Int = 1
+    ) async throws -> TopicDescription {
         let end = SystemClock.now + .seconds(10)
         while true {
             let description = try await describeTopic(topic)
             let hasLeaders =
-                description.partitions.count >= count
+                (id == nil || description.id == id) && description.partitions.count >= count
                 && description.partitions.allSatisfy { $0.leader != nil }
             if hasLeaders || SystemClock.now > end { return description }
             try await Task.sleep(for: .milliseconds(20))

@@ -66,6 +66,8 @@ final class FakeCluster: Sendable {
         /// The leader hint in error responses; by default none, as in older releases.
         var namedLeader: (@Sendable (Partition) -> CurrentLeader?)?
         var metadataRequests = 0
+        /// The number of following metadata responses that come from a broker that does not know the topic yet.
+        var laggingResponses = 0
         /// The partitions in metadata responses, if they should differ from the actual state.
         var described: [Partition]?
 
@@ -208,7 +210,8 @@ final class FakeCluster: Sendable {
                     topic[0].partitions[index].isr = (state.isr ?? ports.keys.sorted()).map(
                         \.rawValue)
                 }
-                if name != state.topic {
+                if name != state.topic || state.laggingResponses > 0 {
+                    state.laggingResponses = max(0, state.laggingResponses - 1)
                     topic[0].partitions = []
                     topic[0].error = "UNKNOWN_TOPIC_OR_PARTITION"
                 }

@@ -27,6 +27,15 @@ import Testing
         }
     }
 
+    @Test func aNewTopicIsDescribedAlthoughSomeBrokersDoNotKnowItYet() async throws {
+        try await FakeCluster.with { cluster, client in
+            let admin = Admin(client: client)
+            _ = try await admin.describeTopic("t")
+            cluster.state.withLock { $0.laggingResponses = 3 }
+            #expect(try await admin.describeTopic("t").partitions.count == 1)
+        }
+    }
+
     @Test func theEndOffsetWaitsForAPendingElection() async throws {
         try await FakeCluster.with(brokers: 3) { cluster, client in
             try await ConsumerTests.fill(client, ["a"])

@@ -91,12 +91,21 @@ public final class Admin: Sendable {
     /// - Throws: `UNKNOWN_TOPIC_OR_PARTITION`, or a common error (see `Admin`).
     public func describeTopic(_ name: String) async throws(MillraceError) -> TopicDescription {
         _ = try await core.topic(name)
-        let response = try await metadata(of: [name])
-        guard let topic = response.topics.first(where: { $0.name == name }), topic.error.isEmpty
-        else {
-            throw ClientCore.unknownTopic(name, ErrorCode.unknownTopicOrPartition.name)
+        // That one broker knew the topic does not mean that the next one does: its metadata may lag.
+        let deadline = core.now + .init(core.configuration.unknownTopicTimeout)
+        var failures = 0
+        while true {
+            let topics = try await metadata(of: [name]).topics
+            if let topic = topics.first(where: { $0.name == name }), topic.error.isEmpty {
+                return TopicDescription(topic)
+            }
+            failures += 1
+            let pause = core.backoff.delay(after: failures)
+            guard core.now + .init(pause) <= deadline else {
+                throw ClientCore.unknownTopic(name, ErrorCode.unknownTopicOrPartition.name)
+            }
+            try await ClientCore.sleep(pause)
         }
-        return TopicDescription(topic)
     }
 
     private func metadata(of topics: [String]) async throws(MillraceError) -> WireMetadataResponse {

@@ -59,18 +59,18 @@ struct TopicCreateCommand: AsyncParsableCommand {
         let configs = try configs
         try await client.withClient { client in
             let admin = Admin(client: client)
-            var isNew = true
+            var newID: String?
             do {
-                _ = try await admin.createTopic(
+                newID = try await admin.createTopic(
                     NewTopic(
                         name: topic, partitions: partitions, replicationFactor: replicationFactor,
-                        configs: configs))
+                        configs: configs)
+                ).id
             } catch let error as MillraceError
                 where ifNotExists && error.code == .topicAlreadyExists
-            {
-                isNew = false
-            }
-            let created = try await admin.waitForLeaders(topic)
+            {}
+            let isNew = newID != nil
+            let created = try await admin.waitForLeaders(topic, id: newID)
             let factor = created.partitions.first?.replicas.count ?? 0
             printResult(
                 output.output,
