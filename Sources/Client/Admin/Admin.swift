@@ -1,6 +1,7 @@
 import AdminProtos
 import DataProtos
 import Essentials
+import NIOCore
 import RPC
 
 /// The administrative client, which manages topics, configs, groups, transactions and the metadata quorum.
