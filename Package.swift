@@ -74,6 +74,7 @@ let package = Package(
         module("Records", ["CCRC32C", "CLZ4", "CSnappy", "CZlib", "CZstd", "Essentials", nioCore]),
         module(
             "Storage", ["Configuration", "Essentials", "Records", nioCore], exclude: ["README.md"]),
+        module("Journal", ["Essentials", "Records", "Storage", nioCore]),
         module("KafkaWire", ["Essentials", nioCore]),
 
         // Generated from Protocols/millrace.
@@ -131,7 +132,8 @@ let package = Package(
         module(
             "Replicas",
             [
-                "Configuration", "Controller", "Coordination", "Essentials", "Metadata", "Network",
+                "Configuration", "Controller", "Coordination", "Essentials", "Journal", "Metadata",
+                "Network",
                 "NodeCore", "RPC", "Records", "Replication", "Storage", "Telemetry", "Transactions",
                 nioCore, hashTrees, deque, logging,
             ]),

@@ -7,10 +7,10 @@ package struct FlushTicket: Sendable {
         let file: any File
         let segment: Offset
         /// The bytes to make durable; earlier bytes already are.
-        let range: Range<Int>
+        var range: Range<Int>
 
-        /// Whether the file was trimmed since its last sync.
-        let isTrimmed: Bool
+        /// Whether the segment was sealed or trimmed since its last sync.
+        var isTrimmed: Bool
         /// Whether the older pages stay in the page cache after a bulk write.
         let keepsCache: Bool
 
@@ -65,6 +65,8 @@ package struct FlushTicket: Sendable {
     var epochs: (bytes: [UInt8], version: UInt64)?
     /// The error from opening a file that must be synced, if any.
     var failure: FileError?
+    /// Whether a power loss could restore rolled-back bytes in the active segment.
+    var hasUnsyncedRollback = false
 
     /// Whether the flush is so large that small ones should not wait for it.
     package var isLarge: Bool { work.reduce(0) { $0 + $1.range.count } > Self.largeBytes }
@@ -143,9 +145,21 @@ package struct FlushTicket: Sendable {
     }
 
     /// Adds the work of an older ticket for the same log.
-    mutating func merge(_ older: FlushTicket) {
-        let known = Set(work.map(\.segment))
-        work = older.work.filter { !known.contains($0.segment) } + work
+    package mutating func merge(_ older: FlushTicket) {
+        var earlier: [SegmentSync] = []
+        for old in older.work {
+            guard let index = work.firstIndex(where: { $0.segment == old.segment }) else {
+                earlier.append(old)
+                continue
+            }
+            // A checkpoint of the journal submits tickets that are older than those of the log's owner.
+            guard older.generation == generation else { continue }
+            let range = work[index].range
+            work[index].range =
+                min(range.lowerBound, old.range.lowerBound)..<max(range.upperBound, old.size)
+            if old.isTrimmed { work[index].isTrimmed = true }
+        }
+        if !earlier.isEmpty { work = earlier + work }
         directoryChanges = directoryChanges ?? older.directoryChanges
         if epochs == nil { epochs = older.epochs }
         if failure == nil { failure = older.failure }
@@ -186,7 +200,7 @@ extension Log {
             directoryChanges: changes.made > changes.durable ? changes.made : nil,
             epochs: needsEpochFile || withEpochs && epochsVersion > files.epochFileVersion
                 ? (epochs.encoded, epochsVersion) : nil,
-            failure: failure)
+            failure: failure, hasUnsyncedRollback: active.hasUnsyncedRollback)
     }
 
     /// Records that `ticket` was performed, and returns the durable offset.

@@ -24,7 +24,7 @@ extension Log {
         }
         let next = try io { () throws(FileError) in
             // Trim first: a sealed segment holds only batches. The next flush makes that durable.
-            try full.trim()
+            try full.seal()
             return try Segment.create(
                 baseOffset: base, directory: directory, fileSystem: fileSystem,
                 indexInterval: config.indexIntervalBytes)

@@ -191,7 +191,9 @@ package final class Log {
     }
 
     /// The name of the log's folder, which identifies it in a log directory.
-    package var folder: String {
+    package var folder: String { Self.name(of: directory) }
+
+    static func name(of directory: String) -> String {
         String(directory.split(separator: "/").last ?? "")
     }
 
@@ -348,6 +350,7 @@ package final class Log {
         unavailableReason = .closed
         tailCache.removeAll()
         files.cancelSwaps()
+        try store?.releaseJournal(folder, below: .max)
         let name = RenamedFolder.deleted.name(for: folder)
         let renamed = "\(parentDirectory(of: directory))/\(name)"
         try health.performIO { () throws(FileError) in try files.delete(renamedTo: renamed) }

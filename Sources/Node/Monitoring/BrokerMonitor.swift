@@ -180,7 +180,7 @@ final class BrokerMonitor: Monitor {
             let labels: MetricSamples.Labels = [("path", disk.directory.path)]
             samples.add(
                 NodeMetrics.directoryState, disk.hasFailed || disk.isFull ? 0 : 1, labels)
-            samples.add(NodeMetrics.flushTime, disk.flusher.syncTimes, labels)
+            samples.add(NodeMetrics.flushTime, disk.syncTimes, labels)
             guard let space = known?.diskSpace[disk.directory.path] else { continue }
             samples.add(NodeMetrics.directorySize, space.total, labels)
             samples.add(NodeMetrics.directoryFree, space.free, labels)

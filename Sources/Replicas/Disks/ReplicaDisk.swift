@@ -1,15 +1,19 @@
-import Essentials
+package import Essentials
 import Glibc
+import Journal
+import Logging
 package import Storage
 import Synchronization
 import Telemetry
 
-/// A log directory with its flusher and I/O threads.
+/// A log directory with its journal, flusher and I/O threads.
 ///
 /// A failure is final for this object; `ReplicaDisks.reopen` replaces it.
 package final class ReplicaDisk: Sendable {
     package let directory: LogDirectory
-    package let flusher: LogFlusher
+    /// `nil` if the disk was too full to create one.
+    private let journal: Journal?
+    private let flusher: LogFlusher
     /// The file system through which all writes to `directory` go.
     let fence: FencedFileSystem
     /// The contents of `meta.properties`, which distinguish the directory from another mount at the same path.
@@ -26,15 +30,30 @@ package final class ReplicaDisk: Sendable {
     /// Called with the reason when the disk becomes full, and with `nil` when it has free space again.
     private let spaceObserver = Mutex<(@Sendable (ReplicaDisk, String?) -> Void)?>(nil)
 
-    /// Small writes to many partitions, such as offset commits, are bound by disk latency: syncing 17 logs takes 11 ms
-    /// with two threads, and 2 ms with eight.
+    /// Syncs of many segments are bound by disk latency: 17 take 11 ms with two threads, and 2 ms with eight.
     private static let flushThreads = 8
 
+    /// Replays the directory's journal and starts its threads; blocks.
+    ///
     /// - Parameter failed: the disk that this one replaces, and whose threads it takes over.
     init(
-        directory: LogDirectory, fence: FencedFileSystem, properties: [UInt8]?,
-        replacing failed: ReplicaDisk? = nil, reopeningAttempts: Int = 0
-    ) {
+        directory: LogDirectory, fence: FencedFileSystem, properties: [UInt8]?, journalBytes: Int,
+        logger: Logger, replacing failed: ReplicaDisk? = nil, reopeningAttempts: Int = 0
+    ) throws(LogError) {
+        // Without a volume the flusher syncs each log on its own, which is always correct.
+        let flusher = LogFlusher(
+            volume: (try? directory.fileSystem.volume(of: directory.path)) ?? nil,
+            threads: Self.flushThreads, syncTimes: failed?.syncTimes ?? .prometheus)
+        do throws(LogError) {
+            let (journal, replay) = try Journal.open(
+                in: directory, maxBytes: journalBytes, flusher: flusher, syncTimes: .prometheus)
+            Self.report(replay, hasJournal: journal != nil, in: directory.path, to: logger)
+            self.journal = journal
+        } catch {
+            flusher.stop()
+            throw error
+        }
+        self.flusher = flusher
         self.directory = directory
         self.fence = fence
         self.properties = properties
@@ -42,10 +61,47 @@ package final class ReplicaDisk: Sendable {
         reads = failed?.reads ?? DiskReads()
         threads = failed?.threads ?? WorkerPool(name: "disk-io", threads: 2)
         reserve = SpaceReserve(in: directory)
-        // Without a volume the flusher syncs each log on its own, which is always correct.
-        flusher = LogFlusher(
-            volume: (try? directory.fileSystem.volume(of: directory.path)) ?? nil,
-            threads: Self.flushThreads, syncTimes: failed?.flusher.syncTimes ?? .prometheus)
+    }
+
+    private static func report(
+        _ replay: JournalReplay, hasJournal: Bool, in path: String, to logger: Logger
+    ) {
+        var logger = logger
+        logger[metadataKey: "directory"] = "\(path)"
+        if replay.replayedBytes > 0 {
+            logger.info("replayed the journal", metadata: ["bytes": "\(replay.replayedBytes)"])
+        }
+        if let reason = replay.corruption {
+            logger.critical(
+                "the journal is corrupt; the newest records of any replica may be missing, and are refetched",
+                metadata: ["reason": "\(reason)"])
+        }
+        for segment in replay.mismatchedSegments {
+            logger.error(
+                "a segment does not match the journal; its newest records may be missing, and are refetched",
+                metadata: ["path": "\(segment)"])
+        }
+        if !hasJournal {
+            logger.warning("no space for a journal; small appends are slower until a restart")
+        }
+    }
+
+    /// Makes each ticket durable, and then calls its completion on another thread, in any order.
+    func submit(_ flushes: [LogFlusher.Flush]) {
+        if let journal { journal.submit(flushes) } else { flusher.submit(flushes) }
+    }
+
+    /// Completes the submitted flushes and empties the journal; blocks.
+    func stopFlushing() {
+        journal?.stop()
+        flusher.stop()
+    }
+
+    /// The durations of all syncs.
+    package var syncTimes: DurationHistogram {
+        var times = flusher.syncTimes
+        if let journal { times += journal.syncTimes }
+        return times
     }
 
     package var hasFailed: Bool { directory.health.failure != nil }

@@ -23,7 +23,7 @@ extension ReplicaDisks {
         guard failed.fence.fence() else { throw .offline("a write to \(path) is still running") }
         // Checked after the fence, because a move that was in progress may have set it.
         if failed.directory.health.needsRestart { try failed.directory.health.check() }
-        failed.flusher.stop()
+        failed.stopFlushing()
         try failed.directory.close(clean: false)
         // An empty mount point, or another disk, would look like a directory that has lost its logs.
         guard failed.directory.hasFolder("."),
@@ -31,8 +31,9 @@ extension ReplicaDisks {
         else { throw .offline("\(path) is not the directory that the broker started with") }
         let fence = FencedFileSystem(fileSystem)
         let directory = try Self.open(path, fence, logger).directory
-        let disk = ReplicaDisk(
-            directory: directory, fence: fence, properties: failed.properties, replacing: failed,
+        let disk = try ReplicaDisk(
+            directory: directory, fence: fence, properties: failed.properties,
+            journalBytes: journalBytes, logger: logger, replacing: failed,
             reopeningAttempts: attempts)
         do throws(LogError) {
             try directory.checkIsWritable()
@@ -42,7 +43,7 @@ extension ReplicaDisks {
             disk.checkFreeSpace()
             try install(disk, at: index)
         } catch {
-            disk.flusher.stop()
+            disk.stopFlushing()
             _ = try? directory.close(clean: false)
             throw error
         }

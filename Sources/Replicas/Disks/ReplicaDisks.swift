@@ -1,3 +1,4 @@
+import Configuration
 package import Essentials
 import Logging
 import Metadata
@@ -17,6 +18,7 @@ package final class ReplicaDisks: Sendable {
     package let unusable: [LogDirectoryScan.Unusable]
     private let required: String?
     let fileSystem: any FileSystem
+    let journalBytes: Int
     let observers = Mutex(Observers())
     /// The future folders that interrupted moves have left, by disk.
     private let leftoverCopies: [[String]]
@@ -63,7 +65,8 @@ package final class ReplicaDisks: Sendable {
     /// - Throws: if another process has locked a directory, or the required directory or all of them are unusable.
     init(
         paths: [String], unusable: [LogDirectoryScan.Unusable] = [], required: String? = nil,
-        fileSystem: any FileSystem = .local, logger: Logger
+        fileSystem: any FileSystem = .local,
+        journalBytes: Int = NodeConfiguration.defaults.journalBytes, logger: Logger
     ) throws(LogError) {
         var disks: [ReplicaDisk] = []
         var unusable = unusable
@@ -71,16 +74,20 @@ package final class ReplicaDisks: Sendable {
         var leftoverCopies: [[String]] = []
         var first: LogError?
         for path in paths {
-            do throws(LogError) {
+            func open() throws(LogError) -> (ReplicaDisk, [PartitionFolder], copies: [String]) {
                 let fence = FencedFileSystem(fileSystem)
+                let (directory, folders, properties) = try Self.open(path, fence, logger)
+                let copies = try directory.futureFolders()
+                let disk = try ReplicaDisk(
+                    directory: directory, fence: fence, properties: properties,
+                    journalBytes: journalBytes, logger: logger)
+                return (disk, folders, copies)
+            }
+            do throws(LogError) {
                 // Tried twice, because a directory that is skipped now stays offline until the next start.
-                let (directory, folders, properties) =
-                    if let opened = try? Self.open(path, fence, logger) {
-                        opened
-                    } else {
-                        try Self.open(path, fence, logger)
-                    }
-                leftoverCopies.append(try directory.futureFolders())
+                let (disk, folders, copies) =
+                    if let opened = try? open() { opened } else { try open() }
+                leftoverCopies.append(copies)
                 for folder in folders {
                     if let other = placement.disk[folder] {
                         placement.duplicates[folder, default: [other]].append(disks.count)
@@ -88,8 +95,7 @@ package final class ReplicaDisks: Sendable {
                         placement.disk[folder] = disks.count
                     }
                 }
-                let disk = ReplicaDisk(directory: directory, fence: fence, properties: properties)
-                // Before the first write to the directory.
+                // Before the first append.
                 disk.checkFreeSpace()
                 disks.append(disk)
             } catch {
@@ -111,6 +117,7 @@ package final class ReplicaDisks: Sendable {
         }
         current = Mutex(disks)
         self.fileSystem = fileSystem
+        self.journalBytes = journalBytes
         self.unusable = unusable
         self.required = required
         self.leftoverCopies = leftoverCopies
@@ -377,7 +384,8 @@ package final class ReplicaDisks: Sendable {
     /// Closes and unlocks the directories; blocks until all flushes have completed.
     func close(clean: Bool, brokerEpoch: BrokerEpoch) {
         for disk in disks {
-            disk.flusher.stop()
+            // S18: before the clean-shutdown marker, which lets the next start skip the replay.
+            disk.stopFlushing()
             if let failure = disk.directory.health.failure {
                 logger.warning(
                     "a log directory has failed, and is not closed cleanly",

@@ -382,7 +382,8 @@ extension ReplicaManager {
                 guard !ticket.isEmpty else { continue }
                 group.addTask { [self] in
                     let result = await withCheckedContinuation { continuation in
-                        opened.disk.flusher.submit(ticket) { continuation.resume(returning: $0) }
+                        let resume: LogFlusher.Completion = { continuation.resume(returning: $0) }
+                        opened.disk.submit([(ticket, resume)])
                     }
                     attempt("flush a log", opened.log.folder) { () throws(LogError) in
                         try result.get()

@@ -102,7 +102,7 @@ package final class ReplicaManager: @unchecked Sendable {
             paths: options.logDirectories, unusable: options.unusableDirectories,
             required: options.requiredDirectory,
             fileSystem: LimitedFileSystem(fileSystem, handles: FileHandles(limit: maxOpenFiles)),
-            logger: logger)
+            journalBytes: options.node.journalBytes, logger: logger)
         recoveryProgress = RecoveryProgress(logger: logger)
         pools = BrokerPools(options)
         let measuredTopics = MetricLabelLimiter(limit: options.node.maxTopicsWithMetrics)

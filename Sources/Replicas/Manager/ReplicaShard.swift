@@ -320,23 +320,23 @@ package final class ReplicaShard: @unchecked Sendable {
         if replicasToFlush.count == 1 { eventLoop.execute { self.submitScheduledFlushes() } }
     }
 
-    /// Submits the scheduled flushes to the flushers of their log directories.
+    /// Submits the scheduled flushes to their log directories.
     private func submitScheduledFlushes() {
         let replicas = replicasToFlush
         replicasToFlush = []
-        var flushes: [(flusher: LogFlusher, tickets: [LogFlusher.Flush])] = []
+        var flushes: [(disk: ReplicaDisk, tickets: [LogFlusher.Flush])] = []
         for replica in replicas {
-            guard let (ticket, flusher) = replica.flusher.takeScheduled() else { continue }
+            guard let (ticket, disk) = replica.flusher.takeScheduled() else { continue }
             let completion: LogFlusher.Completion = { result in
                 self.enqueue(FlushResult(replica: replica, ticket: ticket, result: result))
             }
-            if let index = flushes.firstIndex(where: { $0.flusher === flusher }) {
+            if let index = flushes.firstIndex(where: { $0.disk === disk }) {
                 flushes[index].tickets.append((ticket, completion))
             } else {
-                flushes.append((flusher, [(ticket, completion)]))
+                flushes.append((disk, [(ticket, completion)]))
             }
         }
-        for (flusher, tickets) in flushes { flusher.submit(tickets) }
+        for (disk, tickets) in flushes { disk.submit(tickets) }
     }
 
     /// Queues a flush result for the event loop; called on a flusher thread.

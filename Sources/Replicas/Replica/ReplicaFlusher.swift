@@ -87,13 +87,13 @@ struct ReplicaFlusher: ReplicaComponent {
     // MARK: Running flushes
 
     /// Returns the flush to submit; `nil` without a log, or if it has to wait for the running flush.
-    func takeScheduled() -> (ticket: FlushTicket, flusher: LogFlusher)? {
+    func takeScheduled() -> (ticket: FlushTicket, disk: ReplicaDisk)? {
         replica.flushState.isScheduled = false
         guard let opened = replica.inService, replica.flushState.begin() else { return nil }
         let ticket = opened.log.prepareFlush(keepsCache: expectsReaders)
         replica.flushState.intervalStart = shard.now
         replica.flushState.requestedEnd = ticket.end
-        return (ticket, opened.disk.flusher)
+        return (ticket, opened.disk)
     }
 
     /// Whether the records are likely to be read soon: by consumers, followers or the cleaner.

@@ -49,7 +49,6 @@ package struct ReplicaSettings: Equatable, Sendable {
             log.maxIndexBytes = max(log.maxIndexBytes, 1_024)
         }
         // With other flush policies few appends are synced, and no write waits for a sync.
-        log.zeroFillThreshold = topic.flushPolicy == .commit ? 64 << 10 : nil
         self.log = log
         minInSyncReplicas = image.minInSyncReplicas(
             topic: name, replicas: state.originalReplicas.count)
@@ -91,7 +90,6 @@ package struct ReplicaSettings: Equatable, Sendable {
         config.segmentAge = log.segmentAge
         config.maxIndexBytes = log.maxIndexBytes
         config.indexIntervalBytes = log.indexIntervalBytes
-        config.zeroFillThreshold = log.zeroFillThreshold
     }
 }
 

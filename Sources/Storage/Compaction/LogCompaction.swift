@@ -220,6 +220,7 @@ package struct LogCompaction: ~Copyable {
                     generation: snapshot.generation,
                     directory: snapshot.directory, fileSystem: snapshot.fileSystem,
                     folder: snapshot.files, health: snapshot.health)
+                try snapshot.store?.releaseJournal(snapshot.files.name, below: segment.endOffset)
                 isCommitting = true
                 let isCommitted = try snapshot.health.performIO { () throws(FileError) in
                     try snapshot.files.commitSwap(

@@ -44,4 +44,6 @@ package protocol LogCheckpointStore: AnyObject, Sendable {
     func setCompacted(
         _ folder: String, to offset: Offset?, generation: UInt64
     ) throws(LogError) -> Bool
+    /// Must precede any change to the log's segments below `end` other than an append; see `LogJournal.release`.
+    func releaseJournal(_ folder: String, below end: Offset) throws(LogError)
 }

@@ -23,9 +23,14 @@ extension LogDirectory: LogCheckpointStore {
         try writeMetadataCheckpoint()
     }
 
+    package func releaseJournal(_ folder: String, below end: Offset = .max) throws(LogError) {
+        try state.withLock { $0.journal }?.release(folder, below: end)
+    }
+
     package func willTruncate(
         _ folder: String, to end: Offset, generation: UInt64
     ) throws(LogError) {
+        try releaseJournal(folder)
         let before = state.withLock { $0.logs[folder].phase }
         do throws(LogError) {
             try update { logs in

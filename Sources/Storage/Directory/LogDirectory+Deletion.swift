@@ -38,6 +38,7 @@ extension LogDirectory {
     /// Deletes the log in a folder that is not open.
     package func deleteLog(inFolder folder: String) throws(LogError) -> String {
         try checkNotMetadataLog(folder)
+        try releaseJournal(folder)
         let renamed = RenamedFolder.deleted.name(for: folder)
         let generation = generation(of: folder)
         try health.performIO { () throws(FileError) in

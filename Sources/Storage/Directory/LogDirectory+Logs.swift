@@ -15,6 +15,8 @@ extension LogDirectory {
         _ folder: String, config: LogConfig, isNew: Bool,
         options: RecoveryOptions = RecoveryOptions()
     ) throws(LogError) -> (Log, RecoveryReport) {
+        // Recovery may truncate what an earlier opening has appended.
+        try releaseJournal(folder)
         let (checkpoint, trust) = state.withLock { state in
             let entry = state.logs[folder]
             var checkpoint = entry.checkpointed.checkpoint

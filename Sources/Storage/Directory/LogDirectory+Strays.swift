@@ -19,6 +19,7 @@ extension LogDirectory {
         var strays: [StrayLog] = []
         for folder in folders {
             try checkNotMetadataLog(folder.name)
+            try releaseJournal(folder.name)
             strays.append(
                 StrayLog(
                     name: RenamedFolder.stray.name(for: folder.name), folder: folder,

@@ -28,6 +28,7 @@ package final class LogDirectory: Sendable {
         var logs: LogTable
         /// Whether the directory was released; nothing is written afterwards.
         var isClosed = false
+        var journal: (any LogJournal)?
     }
 
     /// Where the data left by an earlier process is known to be durable.
@@ -127,6 +128,11 @@ package final class LogDirectory: Sendable {
             if try fileSystem.isDirectory("\(path)/\(name)") { folders.append(name) }
         }
         return folders
+    }
+
+    /// Sets the journal through which the directory's logs are flushed; call it before the first log is opened.
+    package func attach(_ journal: any LogJournal) {
+        state.withLock { $0.journal = journal }
     }
 
     /// Whether `folder` is durable, provided that this process has not written there.

@@ -5,6 +5,8 @@ import Synchronization
 /// Each change holds a lock across its I/O, including syncs. An event loop that owns a log never waits for that lock:
 /// the state it accesses is kept outside.
 final class LogFolder: Sendable {
+    /// The folder's name when the log was opened.
+    let name: String
     private let fileSystem: any FileSystem
     private let state: Mutex<State>
     /// The version of the durable epoch file; changed under the lock.
@@ -33,6 +35,7 @@ final class LogFolder: Sendable {
 
     /// - Parameter isDurable: whether the folder and its `partition.metadata` are durable.
     init(path: String, fileSystem: any FileSystem, isDurable: Bool) {
+        name = Log.name(of: path)
         self.fileSystem = fileSystem
         state = Mutex(State(path: path, isDurable: isDurable))
     }

@@ -270,7 +270,7 @@ func parentDirectory(of path: String) -> String {
 }
 
 extension File {
-    func read(intoArray bytes: inout [UInt8], at position: Int) throws(FileError) -> Int {
+    package func read(intoArray bytes: inout [UInt8], at position: Int) throws(FileError) -> Int {
         try bytes.withUnsafeMutableBytes { bytes -> Result<Int, FileError> in
             do throws(FileError) {
                 return .success(try read(into: bytes, at: position))
@@ -292,7 +292,7 @@ extension File {
         }
     }
 
-    func write(array bytes: [UInt8], at position: Int) throws(FileError) {
+    package func write(array bytes: [UInt8], at position: Int) throws(FileError) {
         try bytes.withUnsafeBytes { bytes -> Result<Void, FileError> in
             do throws(FileError) {
                 return .success(try write(bytes, at: position))

@@ -22,7 +22,7 @@ final class Segment {
     private var reserved = 0
     /// The approximate end of the zeros written ahead, in the active segment only.
     private var zeroedEnd = 0
-    /// Whether zeros were trimmed without a sync, so that a power loss may restore them.
+    /// Whether the segment was sealed or trimmed without a sync of its file.
     private(set) var isTrimUnsynced = false
     /// Whether an append was rolled back without a sync.
     private(set) var hasUnsyncedRollback = false
@@ -254,6 +254,14 @@ final class Segment {
         reserved = 0
         if zeroedEnd > size { isTrimUnsynced = true }
         zeroedEnd = 0
+    }
+
+    /// Trims the segment, and has the next flush sync its file, whatever the journal holds.
+    ///
+    /// Recovery does not check sealed segments below the recovery point, so they must not depend on the journal.
+    func seal() throws(FileError) {
+        try trim()
+        isTrimUnsynced = true
     }
 
     /// Records that a sync that started after the trim has completed.

@@ -1,10 +1,10 @@
-import Essentials
+package import Essentials
 
 /// The names of one segment's files: the base offset in 20 digits, and a suffix.
-struct SegmentName: Hashable {
+package struct SegmentName: Hashable {
     let baseOffset: Offset
 
-    init(_ baseOffset: Offset) {
+    package init(_ baseOffset: Offset) {
         self.baseOffset = baseOffset
     }
 
@@ -22,7 +22,7 @@ struct SegmentName: Hashable {
         return String(repeating: "0", count: max(0, 20 - number.utf8.count)) + number
     }
 
-    var log: String { digits + ".log" }
+    package var log: String { digits + ".log" }
     var offsetIndex: String { digits + ".index" }
     var timeIndex: String { digits + ".timeindex" }
     /// The output file of a compaction.

@@ -53,7 +53,7 @@ package struct SystemThread: Sendable {
     func detach() { pthread_detach(handle) }
 
     /// Blocks until the thread has exited.
-    func join() { pthread_join(handle, nil) }
+    package func join() { pthread_join(handle, nil) }
 
     /// Calls `body` concurrently with each number below `count`, and returns when all calls have returned.
     static func forEach(_ count: Int, name: String, _ body: @escaping @Sendable (Int) -> Void) {

@@ -2,6 +2,7 @@ import Controller
 import Essentials
 import Foundation
 import Metadata
+import Logging
 import NIOCore
 import NIOPosix
 import Storage
@@ -153,7 +154,9 @@ import Testing
             try LocalFileSystem().makeDirectories("\(path)/\(number)")
             let fence = FencedFileSystem(LocalFileSystem())
             let directory = try LogDirectory.open("\(path)/\(number)", fileSystem: fence)
-            return ReplicaDisk(directory: directory, fence: fence, properties: nil)
+            return try ReplicaDisk(
+                directory: directory, fence: fence, properties: nil, journalBytes: 1 << 20,
+                logger: Logger(label: "test"))
         }
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         try await loop.submit {
@@ -169,6 +172,6 @@ import Testing
             #expect(!shard.acquireReadSlot(read(0, isThrottled: true)))
             #expect(shard.acquireReadSlot(read(0)))
         }.get()
-        for disk in disks { disk.flusher.stop() }
+        for disk in disks { disk.stopFlushing() }
     }
 }
