@@ -200,8 +200,8 @@ let package = Package(
             "LocalCommands",
             [
                 "AdminProtos", "CommandSupport", "Configuration", "Essentials", "Identity",
-                "Metadata", "Millrace", "NodeCore", "Quorum", "RPC", "Raft", "Records", "Storage",
-                nioCore, nioPosix, logging, arguments,
+                "Journal", "Metadata", "Millrace", "NodeCore", "Quorum", "RPC", "Raft", "Records",
+                "Storage", nioCore, nioPosix, logging, arguments,
             ]),
         .executableTarget(
             name: "CommandLine",

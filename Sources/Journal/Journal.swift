@@ -96,6 +96,14 @@ package final class Journal: LogJournal, @unchecked Sendable {
         }
     }
 
+    /// Returns whether a directory that is not in use has a readable journal that the next start will replay.
+    package static func needsReplay(in directory: String, fileSystem: any FileSystem = .local) -> Bool {
+        guard let file = try? fileSystem.open("\(directory)/\(JournalFile.name)", .readOnly),
+            let header = try? JournalFile.header(of: file)
+        else { return false }
+        return (try? JournalFile.liveFrames(in: file, header: header))?.isEmpty == false
+    }
+
     /// The durations of the journal's syncs.
     package var syncTimes: DurationHistogram {
         condition.lock()

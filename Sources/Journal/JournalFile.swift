@@ -18,13 +18,36 @@ struct JournalFile: Sendable {
     /// Returns a new descriptor. The kernel reports a write error once per descriptor, so threads must not share one.
     func open() throws(FileError) -> any File { try fileSystem.open(path, .readWrite) }
 
+    /// Returns `nil` if both copies are corrupt.
+    static func header(of file: any File) throws(FileError) -> JournalHeader? {
+        var bytes = [UInt8](repeating: 0, count: JournalHeader.ringOffset)
+        _ = try file.read(intoArray: &bytes, at: 0)
+        return JournalHeader.newest(in: bytes)
+    }
+
+    /// Returns the valid frames that are not obsolete, in order.
+    static func liveFrames(
+        in file: any File, header: JournalHeader
+    ) throws(FileError) -> [(frame: JournalFrame, entries: [JournalFrame.Entry])] {
+        var ring = ByteBuffer()
+        let size = min(header.capacity, max(0, try file.size() - JournalHeader.ringOffset))
+        try ring.write(from: file, at: JournalHeader.ringOffset, count: size)
+        var frames: [(frame: JournalFrame, entries: [JournalFrame.Entry])] = []
+        while ring.readableBytes > 0 {
+            let found = JournalFrame.decode(
+                ring, at: JournalHeader.ringOffset + ring.readerIndex, of: header)
+            if let found { frames.append(found) }
+            let step = JournalFrame.padded(found?.frame.length ?? 1)
+            ring.moveReaderIndex(forwardBy: min(step, ring.readableBytes))
+        }
+        return frames.sorted { $0.frame.position < $1.frame.position }
+    }
+
     /// Replays the file if it exists, and returns its header unless that is missing or corrupt.
     func replay(in logs: LogDirectory) throws(FileError) -> (JournalHeader?, JournalReplay) {
         guard try fileSystem.size(of: path) != nil else { return (nil, JournalReplay()) }
         let file = try open()
-        var bytes = [UInt8](repeating: 0, count: JournalHeader.ringOffset)
-        _ = try file.read(intoArray: &bytes, at: 0)
-        let header = JournalHeader.newest(in: bytes)
+        let header = try Self.header(of: file)
         // A clean shutdown leaves no live frames. If there are any, a release without a journal has run since.
         guard !logs.wasCleanShutdown else { return (header, JournalReplay()) }
         guard let header else { return (nil, JournalReplay(corruption: "its header is corrupt")) }

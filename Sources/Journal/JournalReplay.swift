@@ -58,18 +58,7 @@ package struct JournalReplay: Sendable {
     private mutating func readRuns(
         of file: any File, header: JournalHeader
     ) throws(FileError) -> [(SegmentID, [Run])] {
-        var ring = ByteBuffer()
-        let size = min(header.capacity, max(0, try file.size() - JournalHeader.ringOffset))
-        try ring.write(from: file, at: JournalHeader.ringOffset, count: size)
-        var frames: [(frame: JournalFrame, entries: [JournalFrame.Entry])] = []
-        while ring.readableBytes > 0 {
-            let found = JournalFrame.decode(
-                ring, at: JournalHeader.ringOffset + ring.readerIndex, of: header)
-            if let found { frames.append(found) }
-            let step = JournalFrame.padded(found?.frame.length ?? 1)
-            ring.moveReaderIndex(forwardBy: min(step, ring.readableBytes))
-        }
-        frames.sort { $0.frame.position < $1.frame.position }
+        let frames = try JournalFile.liveFrames(in: file, header: header)
         if let position = JournalRing.firstCorruption(in: frames.map(\.frame), from: header.start) {
             corruption = "it is corrupt after byte \(header.fileOffset(of: position))"
         }

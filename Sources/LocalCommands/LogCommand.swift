@@ -2,6 +2,7 @@ import ArgumentParser
 import CommandSupport
 import Essentials
 import Glibc
+import Journal
 import NIOCore
 import Records
 import Storage
@@ -177,6 +178,11 @@ struct LogVerifyCommand: ParsableCommand {
     func run() throws {
         var inspection = LogInspection(allowsGaps: allowGaps)
         for directory in directories {
+            if Journal.needsReplay(in: directory) {
+                printError(
+                    "\(directory) was not shut down cleanly, so its newest records may be only in the journal."
+                        + " Start and stop the broker to copy them into the segments.")
+            }
             do throws(LogError) {
                 try inspection.inspect(directory)
             } catch {

@@ -201,7 +201,7 @@ extension Log {
         try batches.withUnsafeReadableBytes { bytes throws(LogError) in
             try segment.append(
                 UnsafeRawBufferPointer(rebasing: bytes[from..<(from + range.count)]),
-                headers: headers, zeroFillThreshold: config.zeroFillThreshold)
+                headers: headers)
         }
     }
 

@@ -12,10 +12,6 @@ package struct LogConfig: Sendable, Hashable {
     package var indexIntervalBytes = NodeConfiguration.defaults.indexIntervalBytes
     /// The maximum size of the in-memory cache of recent batches; less when many logs are open.
     package var tailCacheBytes = 1 << 20
-    /// The segment size from which zeros are written ahead of appends; `nil` disables that.
-    ///
-    /// Useful only if every append is synced: a sync is faster when the file size is unchanged.
-    package var zeroFillThreshold: Int?
     /// Whether to track idempotent producers.
     package var tracksProducers = true
 

@@ -88,11 +88,10 @@ func aBulkFlushWithoutReadersKeepsOnlyTheTailCached(syncsVolume: Bool) throws {
 }
 
 /// S3, S4: zeros after the last batch are neither records nor corruption.
-@Test func aLogThatIsSyncedOftenIsFilledWithZerosAhead() throws {
+@Test func aLogContinuesBeforeTheZerosAtItsEnd() throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
-    var config = smallSegments(100_000)
-    config.zeroFillThreshold = 1_000
+    let config = smallSegments(100_000)
     func open() throws -> (Log, RecoveryReport) {
         try Log.open(
             at: directory.path, config: config, fileSystem: disk, afterCleanShutdown: false)
@@ -100,16 +99,9 @@ func aBulkFlushWithoutReadersKeepsOnlyTheTailCached(syncsVolume: Bool) throws {
     let name = "00000000000000000000.log"
     func fileSize() throws -> Int { try #require(try disk.size(of: "\(directory.path)/\(name)")) }
     var (log, _) = try open()
-    var sizes: Set<Int> = []
-    for _ in 0..<200 {
-        try log.append()
-        try log.flush()
-        sizes.insert(try fileSize())
-    }
-    // Most appends do not change the file size.
-    #expect(sizes.count < 40)
-    #expect(try fileSize() > log.byteCount)
-    #expect(log.prepareFlush().isEmpty)
+    for _ in 0..<200 { try log.append() }
+    try log.flush()
+    try log.active.open().truncate(to: log.byteCount + 4_096)
     let byteCount = log.byteCount
     var reader = try SegmentFileReader("\(directory.path)/\(name)")
     while try reader.next() != nil {}

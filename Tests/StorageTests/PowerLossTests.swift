@@ -52,7 +52,6 @@ struct LogRun {
         config.segmentBytes = 700
         config.indexIntervalBytes = 150
         config.tailCacheBytes = Bool.random(using: &generator) ? 0 : 2_000
-        config.zeroFillThreshold = seed.isMultiple(of: 2) ? 100 : nil
         directory = try LogDirectory.open("/data", fileSystem: disk)
         log = try directory.openLog("t-0", config: config).0
     }

@@ -13,17 +13,12 @@ import Testing
     private let epochFile = "/d/t-0/leader-epoch-checkpoint"
     private let marker = "/d/t-0/damaged"
 
-    private func config(_ segmentBytes: Int = 400) -> LogConfig {
-        var config = smallSegments(segmentBytes)
-        config.zeroFillThreshold = 0
-        return config
-    }
-
-    /// Sixteen durable records in four epochs, followed by preallocated zeros.
+    /// Sixteen durable records in four epochs, followed by zeros as release 0.9.0 wrote them.
     private func fill(segmentBytes: Int = 400) throws -> (LogDirectory, Log) {
         let directory = try LogDirectory.open("/d", fileSystem: disk)
-        let log = try directory.openLog("t-0", config: config(segmentBytes)).0
+        let log = try directory.openLog("t-0", config: smallSegments(segmentBytes)).0
         for epoch: LeaderEpoch in [1, 1, 2, 2, 3, 3, 4, 4] { try log.append(2, epoch: epoch) }
+        try log.active.open().truncate(to: log.active.size + log.active.size / 4)
         try log.flush()
         return (directory, log)
     }
@@ -60,13 +55,13 @@ import Testing
             let directory = try test.restart()
             test.failReads(after: failing / 2, count: 2)
             let options = RecoveryOptions(failsIfUnreadable: isStrict)
-            let opened = try? directory.openLog("t-0", config: config(), options: options)
+            let opened = try? directory.openLog("t-0", config: smallSegments(400), options: options)
             test.disk.fail(nil)
             if let (found, report) = opened {
                 #expect(!report.isCorrupt && found.epochs == log.epochs, "read \(failing)")
             }
             #expect(try test.disk.size(of: marker) == nil, "read \(failing)")
-            let (again, report) = try test.restart().openLog("t-0", config: config())
+            let (again, report) = try test.restart().openLog("t-0", config: smallSegments(400))
             #expect(!report.isCorrupt && again.logEndOffset == 16, "read \(failing)")
             #expect(try again.epochs == log.epochs && again.isWhole(), "read \(failing)")
         }
@@ -108,7 +103,6 @@ import Testing
     @Test(arguments: [false, true])
     func preallocatedZerosAreNoCorruptionAfterTheMarker(isEmptyMarker: Bool) throws {
         let (_, log) = try fill(segmentBytes: 10_000)
-        try #require(log.active.hasPreallocatedSpace)
         try log.markCorrupt(at: 0)
         if isEmptyMarker { try disk.open(marker, .create).sync() }
         let (again, report) = try restart().openLog("t-0")

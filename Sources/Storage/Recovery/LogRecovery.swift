@@ -335,8 +335,8 @@ struct LogRecovery {
             }
             if let unreadable, !stopsAtUnreadableBatch { throw unreadable }
             if isZeroFilled {
-                // The log writes zeros ahead of its batches. They are corruption only where records are known to
-                // have been: below the end in the marker, or below `minLogEndOffset`, which `end` checks.
+                // A power loss leaves zeros, and 0.9.0 wrote them ahead. They are corruption only where records
+                // are known to have been: below the marker's end, or below `minLogEndOffset`, which `end` checks.
                 if expected < corruptionMarker?.logEndOffset ?? 0 {
                     endsInZeros = isLast
                 } else {

@@ -20,7 +20,7 @@ final class Segment {
     var durableSize: Int
     /// The end of the disk space reserved since the file was last truncated.
     private var reserved = 0
-    /// The approximate end of the zeros written ahead, in the active segment only.
+    /// The end of the zeros that recovery found after the last batch, in the active segment only.
     private var zeroedEnd = 0
     /// Whether the segment was sealed or trimmed without a sync of its file.
     private(set) var isTrimUnsynced = false
@@ -177,8 +177,7 @@ final class Segment {
     ///
     /// - Throws: `LogError.io`, or `offline` if the write could not be rolled back.
     func append(
-        _ bytes: UnsafeRawBufferPointer, headers: ArraySlice<RecordBatchHeader>,
-        zeroFillThreshold: Int? = nil
+        _ bytes: UnsafeRawBufferPointer, headers: ArraySlice<RecordBatchHeader>
     ) throws(LogError) {
         _ = try loadIndex()
         let file = try io { () throws(FileError) in try open() }
@@ -201,27 +200,7 @@ final class Segment {
             index?.add(header, at: size)
             size += header.totalSize
         }
-        if let least = zeroFillThreshold, size >= least { zeroFill(file, after: bytes.count) }
     }
-
-    /// Writes zeros after a small append to a mostly synced segment, so that later syncs need not persist a new size.
-    ///
-    /// The amount grows with the segment, so that many small segments waste no space.
-    private func zeroFill(_ file: any File, after count: Int) {
-        guard size > zeroedEnd, count <= Self.maxZeroFillAppend,
-            size - durableSize <= Self.maxZeroFillUnsynced
-        else { return }
-        let count = min(size / 4, Self.zeros.count)
-        // Set even if the write fails, because any part of the zeros may have been written.
-        zeroedEnd = size + count
-        Self.zeros.withUnsafeBytes { zeros in
-            _ = try? file.write(UnsafeRawBufferPointer(rebasing: zeros[..<count]), at: size)
-        }
-    }
-
-    private static let zeros = [UInt8](repeating: 0, count: 64 << 10)
-    private static let maxZeroFillAppend = 16 << 10
-    private static let maxZeroFillUnsynced = 64 << 10
 
     /// Preallocates disk space for the next appends, which is cheaper in bulk.
     ///
