@@ -4,17 +4,19 @@ import json
 import math
 
 from cluster import TABLE, TOPIC
-from disks import Logs
+from disks import Logs, keyed_records
 from health import Health
 from quorum import Quorum
 
 MIN_ISR = 2
+# Messages that a broker logs after a replay.
+CORRUPT_JOURNAL, MISMATCHED_SEGMENT = "the journal is corrupt", "a segment does not match the journal"
 
 
 class Checks:
     def __init__(self, cluster):
         self.cluster, self.history, self.fail = cluster, cluster.history, cluster.fail
-        self.logs = Logs(cluster.machines, cluster.disks)
+        self.logs = Logs(cluster.machines, cluster.disks, cluster.journals)
         # The timeout for each recovery step, in seconds.
         self.patience = cluster.plan.get("patience", 120)
         self.quorum = Quorum(cluster)
@@ -26,6 +28,7 @@ class Checks:
         self.leaders = {}
         cluster.watch = self.watch
         self.check_notes()
+        self.check_journals()
 
     # Safety checks
 
@@ -92,15 +95,36 @@ class Checks:
                 self.quorum.expect_committed(batch, f"broker {node} relies on {batch}")
         self.cluster.later(0.25, self.check_notes)
 
+    def check_journals(self):
+        for (node, _), journal in self.cluster.journals.items():
+            journal.refresh()
+            for rule, trouble in (("S18", journal.sync_trouble()), ("S19", journal.replay_trouble())):
+                if trouble:
+                    self.fail(rule, f"on broker {node}, {trouble}")
+        self.cluster.later(0.1, self.check_journals)
+
+    def check_replays(self):
+        """S19, S20: a replay reports corruption if a durable frame is missing, and not after a mere crash."""
+        cluster = self.cluster
+        for node in cluster.brokers:
+            messages = "".join(it.messages() for it in cluster.machines.processes if it.machine == node)
+            if node in cluster.corrupt_journals and CORRUPT_JOURNAL not in messages:
+                self.fail("S20", f"broker {node} did not report that its journal is corrupt")
+            for rule, text in (("S20", CORRUPT_JOURNAL), ("S19", MISMATCHED_SEGMENT)):
+                if text in messages and cluster.destroyed.get(node) != math.inf:
+                    self.fail(rule, f"no file of broker {node} was corrupted, but it reported that {text}")
+
     # Recovery checks
 
     def judge(self):
         """Checks that the cluster recovers without intervention and that no acknowledged data is missing."""
         self.expect(self.partition_trouble)
+        self.check_replays()
         self.judge_clients()
         self.expect(lambda: self.voter_trouble() or self.quorum_trouble())
         self.expect(self.topic_trouble, "R7")
         self.expect(self.folder_trouble, "B10")
+        self.expect(self.recreation_trouble, "S19")
         self.expect(self.replica_trouble, "P6")
         self.expect(self.table_trouble, "P24")
         # Data loss remains a health finding until an operator acts.
@@ -183,6 +207,20 @@ class Checks:
                 for name in self.deleted_topics():
                     if f"{name}-0/" in self.cluster.machines.names(node, f"/data/{disk}"):
                         return f"broker {node} still has a log of the deleted topic {name}"
+
+    def recreation_trouble(self):
+        """S19: each replica of a recreated topic has its acknowledged records, and none of the deleted topic."""
+        for topic, producer in self.cluster.recreations.items():
+            sent = {line.split()[3].encode() for line in producer.said if line.startswith("!sent ")}
+            for node in self.quorum.metadata.partition(topic, 0).replicas:
+                # Injected corruption may not have been detected yet.
+                if self.cluster.destroyed.get(node) == math.inf:
+                    continue
+                keys = {key for batch in self.logs.batches(node, f"{topic}-0") for key, _ in keyed_records(batch)}
+                if any(key.startswith(b"old-") for key in keys):
+                    return f"{topic} on {node} has records of the deleted topic of that name"
+                if sent - keys:
+                    return f"{topic} on {node} lacks {len(sent - keys)} acknowledged records"
 
     def table_trouble(self):
         """P24: all replicas of a compacted topic give a read_committed consumer the same, correct result."""

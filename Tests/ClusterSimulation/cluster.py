@@ -7,6 +7,7 @@ import sys
 from pathlib import Path
 
 from history import SESSION, History
+from journal import Journal
 from machines import Machines
 from plan import FIRST_BROKER, MACHINES, OPERATOR
 from planted import FORGOTTEN
@@ -36,6 +37,8 @@ class Cluster:
         self.brokers = list(range(FIRST_BROKER, FIRST_BROKER + plan["brokers"]))
         self.disks = {node: ["a"] for node in self.controllers}
         self.disks |= {node: ["a", "b"][:plan["directories"]] for node in self.brokers}
+        self.journals = {
+            (node, disk): Journal(self.machines, node, disk) for node in self.brokers for disk in self.disks[node]}
         # By controller: its initial and current metadata directory id.
         self.first_voters = {node: bytes([node] * 16) for node in self.controllers}
         self.directories = dict(self.first_voters)
@@ -53,6 +56,10 @@ class Cluster:
         self.cut_off = {}
         # By node: until when it may lose durable data.
         self.destroyed = {}
+        # Brokers that must report a corrupt journal.
+        self.corrupt_journals = set()
+        # By recreated topic: the producer that writes to the new topic.
+        self.recreations = {}
         self.environment = [f"MILLRACE_TEST_BROKEN_RULE={options.planted}"] if options.planted else []
 
     def report(self, text):
@@ -133,6 +140,8 @@ class Cluster:
                 "message.max.bytes": 65536,
                 "offsets.topic.num.partitions": 2, "broker.rack": f"rack-{node % 2}",
             }
+        if node in self.brokers and "journal" in self.plan:
+            settings["log.journal.bytes"] = self.plan["journal"]
         if node in self.brokers and self.timers:
             settings |= {
                 "producer.id.expiration.ms": self.milliseconds("producer ids"),
@@ -275,10 +284,14 @@ class Cluster:
     # Clients
 
     def start_client(self, name, role, **values):
+        machine = min(OPERATOR + 1 + len(self.clients), MACHINES - 1)
+        self.clients[name] = self.begin_client(machine, name, role, **values)
+
+    def begin_client(self, machine, name, role, **values):
+        """Starts a client that is not part of the history."""
         values = {"name": name, "bootstrap": self.bootstrap(), "topic": TOPIC, **values}
-        self.clients[name] = self.machines.start(
-            min(OPERATOR + 1 + len(self.clients), MACHINES - 1), name,
-            [self.options.client, role, *[f"{key}={value}" for key, value in values.items()]],
+        return self.machines.start(
+            machine, name, [self.options.client, role, *[f"{key}={value}" for key, value in values.items()]],
             self.environment)
 
     def start_kafka_client(self, name, role):

@@ -54,27 +54,34 @@ def segments(machines, machine, folder, durable):
 class Logs:
     """The partition logs on each broker's disks."""
 
-    def __init__(self, machines, disks):
-        self.machines, self.disks = machines, disks
+    def __init__(self, machines, disks, journals):
+        self.machines, self.disks, self.journals = machines, disks, journals
 
     def is_durable(self, machine, log, offset, value):
-        """Whether this record would survive a power loss."""
-        for folder in self._folders(machine, log):
+        """Whether this record would survive a power loss, in its segment or in the journal."""
+        text = f"{value} ".encode()
+        for disk, folder in self._folders(machine, log):
             paths = [
                 path for base, path in segments(self.machines, machine, folder, True)
                 if base <= offset]
-            if paths and f"{value} ".encode() in self.machines.read_batch(machine, paths[-1], offset):
+            if not paths:
+                continue
+            if text in self.machines.read_batch(machine, paths[-1], offset):
+                return True
+            journal = self.journals[machine, disk]
+            journal.refresh()
+            if text in journal.read_batch(paths[-1], offset):
                 return True
         return False
 
     def _folders(self, machine, log):
         for disk in self.disks[machine]:
-            yield f"/data/{disk}/{log}"
+            yield disk, f"/data/{disk}/{log}"
         # During a move between log directories, both copies briefly have a suffix in their names.
         for disk in self.disks[machine]:
             for name in self.machines.names(machine, f"/data/{disk}", True):
                 if name.startswith(log + "."):
-                    yield f"/data/{disk}/{name[:-1]}"
+                    yield disk, f"/data/{disk}/{name[:-1]}"
 
     def batches(self, machine, log):
         for disk in self.disks[machine]:

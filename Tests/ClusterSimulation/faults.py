@@ -13,6 +13,9 @@ from plan import MACHINES, OPERATOR
 from planted import IGNORED
 from quorum import FOLDER, RESIGNATION
 
+# By the `of` of a failed sync: substrings of the paths whose sync may fail.
+SYNCED_PATHS = {None: [], "journal": ["/.journal"], "segment": [".log", "syncfs"]}
+
 
 class Faults:
     def __init__(self, cluster, quorum):
@@ -195,7 +198,7 @@ class Faults:
     def _failed_sync(self, fault, node, time):
         disk = self.chance.choice(self.cluster.disks[node])
         code = 0 if self.cluster.options.planted in IGNORED else errno.EIO
-        self.machines.fail_syncs(node, disk, 1, code)
+        self.machines.fail_syncs(node, disk, 1, code, SYNCED_PATHS[fault.get("of")])
         self.remedies.append(lambda: self.machines.fail_syncs(node, disk, 0, code))
 
     def _rot(self, fault, node, time):
@@ -218,6 +221,25 @@ class Faults:
         """Flips one bit in the first batch of a controller's log, which it must then refetch (R27)."""
         _, path = segments(self.machines, node, FOLDER, True)[0]
         self.flip(node, path, 70)
+
+    def _rotten_frame(self, fault, node, time):
+        """Cuts a broker's power, and flips one bit in a live frame of its journal."""
+        if node in self.cluster.down:
+            return
+        self._power(fault, node, time)
+        journal = self.cluster.journals[node, self.chance.choice(self.cluster.disks[node])]
+        journal.refresh()
+        if frames := sorted(journal.frames.values()):
+            frame = self.chance.choice(frames)
+            self.flip(node, journal.path, frame.file_offset + self.chance.randrange(frame.length))
+            # S20: otherwise, this cannot be distinguished from a torn write.
+            if any(it.durable_end > frame.position for it in frames if it is not frame):
+                self.cluster.corrupt_journals.add(node)
+
+    def _torn_write(self, fault, node, time):
+        """Cuts the power during slow syncs, of which about half the sectors reach the disk."""
+        self.change_disk(node, 0.4, sync_time=0.3)
+        self.cluster.later(0.35, lambda: self.is_over or self._power(fault | {"kept": 0.5}, node, time))
 
     def flip(self, node, path, position):
         self.cluster.report(f"{path} on {node} is corrupted at {position}")
@@ -308,6 +330,31 @@ class Faults:
                 self.cluster.deletions[name] = self.begin_command("topic", "delete", name)
                 return
         self._topic_made(fault, node, time)
+
+    def _topic_recreated(self, fault, node, time):
+        """Creates a topic, writes to it, deletes it, and then creates it and writes to it again."""
+        cluster, topic = self.cluster, f"again-{fault['number']}"
+
+        def produce(name):
+            producer = cluster.begin_client(
+                OPERATOR, name, "produce", topic=topic, partitions=1, size=100, pause=20, patience=3600, count=10)
+            self.remedies.append(producer.kill)
+            return producer
+
+        def steps():
+            yield self.begin_command("topic", "create", topic)
+            yield produce("old")
+            yield self.begin_command("topic", "delete", topic)
+            yield self.begin_command("topic", "create", topic)
+            cluster.recreations[topic] = produce("new")
+
+        def advance(steps, process):
+            if process and process.exit_code is None:
+                cluster.later(0.05, lambda: advance(steps, process))
+            elif not self.is_over and not (process and process.exit_code) and (process := next(steps, None)):
+                advance(steps, process)
+
+        advance(steps(), None)
 
     def _moved(self, fault, node, time):
         brokers = ",".join(map(str, self.chance.sample(self.cluster.brokers, 3)))

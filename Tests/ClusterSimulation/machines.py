@@ -1,8 +1,10 @@
 """Python bindings for the simulated machines in `Linux/director.cpp`."""
 
 import ctypes
+import math
 import os
 import signal
+from collections import Counter
 
 SECOND = 1_000_000_000
 
@@ -50,7 +52,8 @@ class Machines:
         library.runHash.restype = library.switchCount.restype = ctypes.c_uint64
         library.saveDisk.restype = library.readBatch.restype = ctypes.c_uint64
         library.takeRemark.restype = library.takeErrors.restype = ctypes.c_size_t
-        library.list.restype = ctypes.c_size_t
+        library.list.restype = library.changedPages.restype = ctypes.c_size_t
+        library.crc32c.restype = ctypes.c_uint32
         library.list.argtypes = [
             ctypes.c_int, ctypes.c_char_p, ctypes.c_bool, ctypes.c_char_p, ctypes.c_size_t]
         self.buffer = ctypes.create_string_buffer(1 << 20)
@@ -61,6 +64,8 @@ class Machines:
         self.processes = []
         # By source and target: since when the network path is blocked.
         self.cut_since = {}
+        # By machine: how often it has lost its page cache.
+        self.power_losses = Counter()
 
     def start(self, machine, name, arguments, environment=()):
         """Starts a program, which runs once time advances."""
@@ -128,6 +133,7 @@ class Machines:
     # Power and disks
 
     def power_off(self, machine, kept):
+        self.power_losses[machine] += 1
         self.library.powerOff(machine, ctypes.c_double(kept))
 
     def power_on(self, machine):
@@ -143,13 +149,15 @@ class Machines:
             machine, name.encode(), ctypes.c_int64(int(sync_time * SECOND)), ctypes.c_double(cold),
             hung, ctypes.c_uint64(capacity))
 
-    def fail_syncs(self, machine, name, count, code):
-        self.library.failDisk(machine, name.encode(), count, 0, 0, code)
+    def fail_syncs(self, machine, name, count, code, paths=()):
+        """Fails the next syncs; with `paths`, only those of a path that contains one of these strings."""
+        self.library.failDisk(machine, name.encode(), count, 0, 0, code, "\n".join(paths).encode())
 
     def save_disk(self, machine, name):
         return self.library.saveDisk(machine, name.encode())
 
     def restore_disk(self, machine, name, saved):
+        self.power_losses[machine] += 1
         self.library.restoreDisk(machine, name.encode(), ctypes.c_uint64(saved))
 
     def rot(self, machine, path, position, bit):
@@ -163,11 +171,12 @@ class Machines:
         count = self.library.list(machine, path.encode(), durable, self.buffer, len(self.buffer))
         return self.buffer[:count].decode().split("\n")[:-1]
 
-    def read(self, machine, path, durable=False, position=0):
-        """Returns a file's contents from `position`, or None if it does not exist."""
+    def read(self, machine, path, durable=False, position=0, limit=math.inf):
+        """Returns up to `limit` bytes of a file from `position`, or None if it does not exist."""
         size = self.library.fileSize(machine, path.encode(), durable)
         if size < 0:
             return None
+        size = min(size, position + limit)
         buffer = ctypes.create_string_buffer(max(1, size - position))
         count = self.library.readBytes(
             machine, path.encode(), durable, ctypes.c_uint64(position), buffer,
@@ -180,6 +189,14 @@ class Machines:
             machine, path.encode(), ctypes.c_uint64(offset), self.buffer,
             ctypes.c_size_t(len(self.buffer)))
         return self.buffer[:count]
+
+    def changed_blocks(self, machine, path):
+        """Returns the 4 KiB blocks of a file whose durable contents have changed since the last call, in order."""
+        count = self.library.changedPages(machine, path.encode(), self.buffer, ctypes.c_size_t(len(self.buffer) // 4))
+        return memoryview(self.buffer[:4 * count]).cast("I").tolist()
+
+    def crc32c(self, content):
+        return self.library.crc32c(content, ctypes.c_size_t(len(content)))
 
     def files(self, machine, path, durable=False):
         """The paths of all files below a directory."""

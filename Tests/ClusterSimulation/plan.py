@@ -2,7 +2,7 @@
 
 import random
 
-from scenes import SCENES
+from scenes import SCENES, SMALL_JOURNAL
 
 # Machine numbers: controllers 1 to 9, brokers 11 to 19, the operator 30, and clients the rest.
 FIRST_BROKER, OPERATOR, MACHINES = 11, 30, 64
@@ -29,7 +29,7 @@ def make_scene(name, seed):
     plan = make(seed) | {
         "scene": name, "controllers": 3, "brokers": 3, "partitions": 1, "directories": 1,
         "producers": 1, "members": 0, "readers": 0, "size": 10, "pause": 200, "snapshots": 3600,
-        "patience": 30, "seconds": max(fault["at"] + fault["for"] for fault in faults) + 0.5}
+        "journal": 64 << 20, "patience": 30, "seconds": max(fault["at"] + fault["for"] for fault in faults) + 0.5}
     return plan | {"timers": None} | scene | {"faults": faults}
 
 
@@ -46,7 +46,6 @@ def make(seed):
         "jitter": chance.choice([0.0001, 0.001, 0.01]),
         "preemption": chance.choice([0.0, 0.0, 0.001, 0.01]),
         "sync": chance.choice([0.0002, 0.001, 0.005]), "cold": chance.choice([0, 0.1, 0.5]),
-        # Only segments above 64 KiB are preallocated with zeros.
         "segment": chance.choice([65536, 100_000, 1 << 20]),
         "snapshots": chance.choice([2, 3600]),
         "producers": chance.choice([1, 2, 3]), "members": chance.choice([1, 2, 3]),
@@ -87,7 +86,23 @@ def make(seed):
             fault["node"] = chance.choice(["active", "leader", "coordinator"])
         faults.append(fault)
     plan["faults"] = faults
-    return with_short_timers(plan, nodes) if seed % 3 == 1 else plan
+    return with_journal_faults(with_short_timers(plan, nodes) if seed % 3 == 1 else plan, nodes[controllers:])
+
+
+def with_journal_faults(plan, brokers):
+    """Chooses the journal's size, aims some disk faults at it or at the segments, and adds faults that concern it."""
+    chance = random.Random(f"journal {plan['seed']}")
+    size = chance.choice([SMALL_JOURNAL, SMALL_JOURNAL, 64 << 20])
+    for fault in plan["faults"]:
+        if fault["kind"] == "failed sync" and fault["node"] in brokers:
+            fault["of"] = chance.choice([None, "journal", "segment"])
+        elif fault["kind"] == "rot" and fault["node"] in brokers and chance.random() < 0.5:
+            fault["kind"] = "rotten frame"
+    more = [
+        {"at": round(chance.uniform(2, plan["seconds"]), 3), "kind": kind, "node": chance.choice(brokers),
+         "for": round(chance.uniform(0.1, 3), 3), "other": None, "number": chance.randrange(1 << 30)}
+        for kind in ("torn write", "topic recreated") if chance.random() < 0.3]
+    return plan | {"journal": size, "faults": sorted(plan["faults"] + more, key=lambda it: it["at"])}
 
 
 def with_short_timers(plan, nodes):

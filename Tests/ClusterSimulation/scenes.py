@@ -17,6 +17,10 @@ def scene(*faults, **settings):
 
 
 SHORT_TIMERS = {"retention": 1, "tombstones": 0.1, "producer ids": 3600, "transactional ids": 10}
+SMALL_JOURNAL = 1 << 20
+# A checkpoint about every second, and no segment roll, which would sync the segment.
+RECYCLING = {"journal": SMALL_JOURNAL, "producers": 3, "pause": 20, "size": 500, "segment": 1 << 20}
+REPLICAS = ("leader", "follower 1", "follower 2")
 
 SCENES = {
     # The quorum
@@ -85,10 +89,33 @@ SCENES = {
     "answers-lost": scene(
         fault(0, "cut", "producer 1", 3, way="all to"), fault(1, "kill", "leader", 6)),
 
+    # The journal
+    "journal-replayed": scene(fault(1, "blackout", lasts=0.5)),
+    "journal-recycled": scene(fault(3, "blackout", lasts=0.5), **RECYCLING),
+    "journal-torn": scene(*(fault(3, "torn write", node, 1) for node in REPLICAS), **RECYCLING | {"size": 2000}),
+    "journal-corrupt": scene(fault(2, "rotten frame", "leader", 1), pause=50),
+    "journal-sync-fails": scene(
+        *(fault(1, "failed sync", node, of="journal") for node in REPLICAS), fault(6, "blackout", lasts=0.5)),
+    "checkpoint-fails": scene(
+        *(fault(0, "failed sync", node, of="segment") for node in REPLICAS), fault(6, "blackout", lasts=0.5),
+        **RECYCLING),
+    "journal-on-full-disk": scene(
+        fault(1, "full disk", "leader", 3), fault(2, "power", "leader", 0.5),
+        fault(5, "full disk", "follower 1", 3), fault(6, "restart", "follower 1"), fault(9, "blackout", lasts=0.5)),
+    "journal-at-shutdown": scene(fault(1, "restart", "follower 1"), fault(5, "blackout", lasts=0.5)),
+    "segments-rolled": scene(fault(2, "blackout", lasts=0.5), segment=65536, size=5000, pause=20),
+    "journaled-log-truncated": scene(
+        fault(0, "cut", "leader", 5, "brokers"), fault(0, "cut", "leader", 5, "controllers"),
+        fault(8, "blackout", lasts=0.5), producers=2),
+    "journaled-topic-recreated": scene(fault(0, "topic recreated"), fault(3, "blackout", lasts=0.5)),
+    "journaled-log-moved": scene(
+        fault(0, "log moved"), fault(1, "log moved"), fault(2, "log moved"), fault(3, "blackout", lasts=0.5),
+        directories=2),
+
     # Timers
     "purged-while-away": scene(fault(3, "kill", "follower 1", 10), timers=SHORT_TIMERS),
     "crash-after-compaction": scene(
-        *(fault(7, "kill", node, 0.5) for node in ("leader", "follower 1", "follower 2")),
+        *(fault(7, "kill", node, 0.5) for node in REPLICAS),
         timers=SHORT_TIMERS, members=1, pause=20, cold=0),
     "forgotten-producer": scene(fault(0, "clock", "standby 1", 15), timers=SHORT_TIMERS | {"producer ids": 2}),
 

@@ -366,14 +366,21 @@ SIMULATED int posix_fadvise(int descriptor, off_t start, off_t count, int advice
 
 // MARK: Durability
 
-/// Whether a planted bug makes this sync a no-op.
-static bool isForgotten(Disk* disk, const String& path) {
-    for (size_t start = 0; start < disk->forgottenSyncs.size();) {
-        size_t end = std::min(disk->forgottenSyncs.find('\n', start), disk->forgottenSyncs.size());
-        if (end > start && path.find(disk->forgottenSyncs.substr(start, end - start)) != String::npos) return true;
+/// Whether `path` contains one of the lines of `patterns`.
+static bool matches(const String& path, const String& patterns) {
+    for (size_t start = 0; start < patterns.size();) {
+        size_t end = std::min(patterns.find('\n', start), patterns.size());
+        if (end > start && path.find(patterns.substr(start, end - start)) != String::npos) return true;
         start = end + 1;
     }
     return false;
+}
+
+/// Whether a planted bug makes this sync a no-op.
+static bool isForgotten(Disk* disk, const String& path) { return matches(path, disk->forgottenSyncs); }
+
+static bool takeSyncFailure(Disk* disk, const String& path) {
+    return (disk->failingPaths.empty() || matches(path, disk->failingPaths)) && takeOne(disk->failingSyncs);
 }
 
 SIMULATED int fsync(int descriptor) {
@@ -383,7 +390,7 @@ SIMULATED int fsync(int descriptor) {
     use(disk);
     auto time = disk->syncTime / 2 + int64_t(kernel->random.below(uint64_t(disk->syncTime) + 1));
     if (isForgotten(disk, it->kind == Description::directory ? it->path + "//" : it->path)) return 0;
-    bool fails = takeOne(disk->failingSyncs);
+    bool fails = takeSyncFailure(disk, it->path);
     it->references++;
     if (it->kind == Description::directory) {
         sleepUntil(kernel->now + time);
@@ -414,7 +421,7 @@ SIMULATED int syncfs(int descriptor) __THROW {
     if (isForgotten(disk, "syncfs")) return 0;
     sleepUntil(kernel->now + disk->syncTime);
     while (disk->isHung) wait(nullptr, disk);
-    if (takeOne(disk->failingSyncs)) return disk->failure != 0 ? failed(disk->failure) : 0;
+    if (takeSyncFailure(disk, "syncfs")) return disk->failure != 0 ? failed(disk->failure) : 0;
     syncDisk(disk);
     tellDirector(disk);
     return 0;

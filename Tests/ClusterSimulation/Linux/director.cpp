@@ -15,6 +15,8 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
+#include <map>
 #include <utility>
 
 #include "kernel.h"
@@ -24,6 +26,7 @@
 namespace simulation {
 Disk* copyDisk(Disk* disk);
 Inode* makeInode(Disk* disk, bool isDirectory);
+Vector<uint32_t> updateCopy(Content& copy, const Content& content);
 }  // namespace simulation
 
 using namespace simulation;
@@ -285,8 +288,9 @@ DIRECTOR void setDisk(
     if (!isHung) wake(nullptr, it);
 }
 
-DIRECTOR void failDisk(int machine, const char* name, int syncs, int reads, int writes, int code) {
+DIRECTOR void failDisk(int machine, const char* name, int syncs, int reads, int writes, int code, const char* paths) {
     auto it = disk(machine, name);
+    it->failingPaths = paths;
     it->failingSyncs = syncs;
     it->failingReads = reads;
     it->failingWrites = writes;
@@ -351,6 +355,31 @@ DIRECTOR int64_t fileSize(int machine, const char* path, bool isDurable) {
     auto inode = find(machine, path, isDurable);
     if (!inode || inode->isDirectory) return -1;
     return int64_t((isDurable ? inode->durable : inode->content).size);
+}
+
+/// Lists up to `size` pages of a file whose durable contents have changed since the last call; returns their number.
+DIRECTOR size_t changedPages(int machine, const char* path, void* buffer, size_t size) {
+    static auto copies = new std::map<std::pair<int, std::string>, Content>();
+    auto inode = find(machine, path, true);
+    Content missing;
+    auto changed = updateCopy((*copies)[{machine, path}], inode ? inode->durable : missing);
+    size_t count = std::min(size, changed.size());
+    std::copy_n(changed.begin(), count, static_cast<uint32_t*>(buffer));
+    return count;
+}
+
+DIRECTOR uint32_t crc32c(const uint8_t* bytes, size_t size) {
+    static constexpr auto table = [] {
+        std::array<uint32_t, 256> table{};
+        for (uint32_t byte = 0; byte < 256; byte++) {
+            table[byte] = byte;
+            for (int bit = 0; bit < 8; bit++) table[byte] = table[byte] >> 1 ^ (table[byte] & 1 ? 0x82f63b78 : 0);
+        }
+        return table;
+    }();
+    uint32_t sum = ~0u;
+    for (size_t index = 0; index < size; index++) sum = sum >> 8 ^ table[(sum ^ bytes[index]) & 255];
+    return ~sum;
 }
 
 /// Reads the durable batch of a segment that contains `offset`; returns its size, or 0 if there is none.

@@ -183,6 +183,19 @@ int syncFile(Inode* inode, int64_t time, bool fails) {
     return fails ? -1 : 0;
 }
 
+/// Returns the pages in which `content` differs from `copy`, and updates `copy`.
+Vector<uint32_t> updateCopy(Content& copy, const Content& content) {
+    Vector<uint32_t> changed;
+    for (size_t place = 0; place < std::max(copy.pages.size(), content.pages.size()); place++) {
+        // A shared page is copied before it is written, so equal addresses mean equal bytes.
+        auto page = place < content.pages.size() ? content.pages[place] : nullptr;
+        if (page == (place < copy.pages.size() ? copy.pages[place] : nullptr)) continue;
+        setPage(copy, place, page);
+        changed.push_back(uint32_t(place));
+    }
+    return changed;
+}
+
 /// Evicts clean pages, so that they are read from disk again.
 void dropCache(Inode* inode) {
     if (!inode->changed.empty()) return;

@@ -144,6 +144,8 @@ struct Disk {
     bool isWatched = false, hasNews = false;
     /// How many of the next syncs, reads and writes fail, and with which errno.
     int failingSyncs = 0, failingReads = 0, failingWrites = 0, failure = 5;
+    /// If not empty, only syncs of these paths fail.
+    String failingPaths;
     /// Paths whose syncs succeed without effect, to simulate a missing fsync.
     String forgottenSyncs;
 };
