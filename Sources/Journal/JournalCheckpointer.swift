@@ -103,7 +103,7 @@ final class JournalCheckpointer: @unchecked Sendable {
     func stop() {
         condition.lock()
         isStopping = true
-        requestedStart = end
+        if !BrokenRule.noCheckpointAtShutdown.isBroken { requestedStart = end }
         condition.wakeAll()
         condition.unlock()
         thread?.join()
@@ -137,7 +137,7 @@ final class JournalCheckpointer: @unchecked Sendable {
         advanced.start = end
         syncSegments()
         // S21: after a failed sync, the journal may have the only durable copy.
-        guard health.failure == nil else { return }
+        guard health.failure == nil || BrokenRule.checkpointAfterFailedSync.isBroken else { return }
         var failure = unlocked { () throws(FileError) in try file.write(advanced, to: descriptor) }
         if let error = failure, error.isOutOfSpace, !error.isFailedSync {
             // Deleting logs must work on a full disk. Do without the journal until the directory is next opened.
@@ -157,7 +157,7 @@ final class JournalCheckpointer: @unchecked Sendable {
 
     /// Moves the logs of the next checkpoint to the running one, and syncs their segments.
     private func syncSegments() {
-        let tickets = next.values.map(\.ticket)
+        let tickets = BrokenRule.checkpointWithoutSync.isBroken ? [] : next.values.map(\.ticket)
         running.merge(next) { first, _ in first }
         (next, deadline, pendingSyncs) = ([:], nil, tickets.count)
         let completion: LogFlusher.Completion = { [self] result in

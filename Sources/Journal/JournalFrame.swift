@@ -91,7 +91,8 @@ extension JournalFrame {
                 header.readMultipleIntegers(as: (UInt32, UInt64, Int64, Int64, Int64, UInt32).self),
             salt == journal.salt,
             // S20: a recycled block holds an older frame with a valid checksum.
-            (journal.start..<journal.start + journal.capacity).contains(Int(position)),
+            (journal.start..<journal.start + journal.capacity).contains(Int(position))
+                || BrokenRule.replayObsoleteFrames.isBroken,
             journal.fileOffset(of: Int(position)) == fileOffset,
             (headerBytes...maxBytes).contains(Int(length)),
             var body = bytes.getSlice(at: bytes.readerIndex, length: Int(length)),

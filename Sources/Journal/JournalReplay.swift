@@ -34,7 +34,7 @@ package struct JournalReplay: Sendable {
     /// Replays `file`, and makes the segments durable.
     init(of file: any File, header: JournalHeader, in directory: LogDirectory) throws(FileError) {
         let segments = try readRuns(of: file, header: header)
-        guard !segments.isEmpty else { return }
+        guard !segments.isEmpty, !BrokenRule.replaySkipped.isBroken else { return }
         let fileSystem = directory.fileSystem
         let volume = try fileSystem.volume(of: directory.path)
         for (id, runs) in segments {
@@ -92,6 +92,7 @@ package struct JournalReplay: Sendable {
             let size = try segment.size()
             guard run.position <= size, try !Self.hasOtherBatch(segment, size: size, than: run)
             else { return false }
+            if BrokenRule.replayTrustsPageCache.isBroken, run.end <= size { continue }
             // S21: also if the bytes are there, because after a failed sync only the page cache may have them.
             try run.batches.write(to: segment, at: run.position)
             replayedBytes += run.batches.readableBytes

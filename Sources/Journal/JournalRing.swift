@@ -40,6 +40,7 @@ struct JournalRing {
     /// S20: a torn write leaves a gap too, but no later frame says that it was durable.
     /// - Parameter frames: the valid frames, in order.
     static func firstCorruption(in frames: [JournalFrame], from start: Int) -> Int? {
+        if BrokenRule.corruptFrameTakenForTorn.isBroken { return nil }
         var intactEnd = start
         for frame in frames {
             guard frame.previousEnd <= intactEnd else { break }

@@ -11,10 +11,12 @@ SOURCES = Path(__file__).resolve().parent.parent.parent / "Sources"
 
 # By bug: substrings of the paths whose syncs are skipped; `//` matches all directories.
 FORGOTTEN = {
-    "recordsNotSynced": ["/work-", "syncfs"],
+    "recordsNotSynced": ["/work-", "/.journal", "syncfs"],
+    "segmentsNotSynced": ["/work-", "syncfs"],
+    "journalNotSynced": ["/.journal"],
     "metadataNotSynced": ["/__cluster_metadata-0/00"],
     "quorumStateNotSynced": ["/quorum-state"],
-    "groupOffsetsNotSynced": ["/__consumer_offsets-", "syncfs"],
+    "groupOffsetsNotSynced": ["/__consumer_offsets-", "/.journal", "syncfs"],
     "namesNotSynced": ["//"],
     "nothingSynced": ["/", "syncfs"],
 }
@@ -66,6 +68,18 @@ FOUND_BY = {
     "sessionsNotRenewedAtTakeover": ("takeover", 1),
     "tellUncommitted": ("commits-in-a-blackout", 1),
     "groupOffsetsNotSynced": ("commits-in-a-blackout", 1),
+    "journalNotSynced": ("journal-replayed", 1),
+    "replaySkipped": ("journal-replayed", 1),
+    "segmentsNotSynced": ("journal-recycled", 1),
+    "checkpointWithoutSync": ("journal-recycled", 1),
+    "checkpointAfterFailedSync": ("checkpoint-fails", 1),
+    "replayTrustsPageCache": ("checkpoint-fails", 1),
+    "corruptFrameTakenForTorn": ("journal-corrupt", 1),
+    "noCheckpointAtShutdown": ("journal-at-shutdown", 1),
+    "sealedSegmentNotSynced": ("segments-rolled", 1),
+    "truncateWithoutRelease": ("journaled-log-truncated", 1),
+    "journalNeverReleased": ("journaled-topic-recreated", 1),
+    "replayObsoleteFrames": ("journaled-topic-recreated", 1),
 }
 
 

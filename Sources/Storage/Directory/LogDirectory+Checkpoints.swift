@@ -24,13 +24,14 @@ extension LogDirectory: LogCheckpointStore {
     }
 
     package func releaseJournal(_ folder: String, below end: Offset = .max) throws(LogError) {
+        if BrokenRule.journalNeverReleased.isBroken { return }
         try state.withLock { $0.journal }?.release(folder, below: end)
     }
 
     package func willTruncate(
         _ folder: String, to end: Offset, generation: UInt64
     ) throws(LogError) {
-        try releaseJournal(folder)
+        if !BrokenRule.truncateWithoutRelease.isBroken { try releaseJournal(folder) }
         let before = state.withLock { $0.logs[folder].phase }
         do throws(LogError) {
             try update { logs in

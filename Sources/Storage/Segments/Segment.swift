@@ -240,7 +240,7 @@ final class Segment {
     /// Recovery does not check sealed segments below the recovery point, so they must not depend on the journal.
     func seal() throws(FileError) {
         try trim()
-        isTrimUnsynced = true
+        if !BrokenRule.sealedSegmentNotSynced.isBroken { isTrimUnsynced = true }
     }
 
     /// Records that a sync that started after the trim has completed.
