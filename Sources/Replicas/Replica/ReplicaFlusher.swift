@@ -1,32 +1,27 @@
 import Configuration
 import Essentials
 import NIOCore
+import Replication
 import Storage
 
 /// Makes a replica's log durable, as its `flush.policy` requires.
 ///
-/// One flush runs at a time, and the next covers everything appended meanwhile (group commit). The shard submits the
-/// flushes, and the rest of the replica sees only `Replica.madeDurable`.
+/// `FlushPipeline` decides when a flush starts. Each covers everything that is not durable yet, so they may complete in
+/// any order. The shard submits the flushes, and the rest of the replica sees only `Replica.madeDurable`.
 struct ReplicaFlusher: ReplicaComponent {
     struct State {
         /// Whether the shard calls `takeScheduled` at the end of this turn of the event loop.
         fileprivate var isScheduled = false
-        fileprivate var isFlushing = false
+        var pipeline = FlushPipeline()
         /// Whether a flush was requested while another one was running, and has not started yet.
         fileprivate var needsAnotherFlush = false
+        fileprivate var isRetryScheduled = false
         fileprivate var hasAcknowledgedUnsynced = false
         fileprivate var waiters: [(end: Offset, body: () -> Void)] = []
         /// When the last flush started, from which `flush.policy=interval` counts.
         fileprivate var intervalStart = MonotonicTime.zero
         /// The end offset of the last flush that started.
         fileprivate var requestedEnd: Offset = 0
-
-        /// Marks a flush as running; if one is running already, returns false and requests another after it.
-        mutating func begin() -> Bool {
-            needsAnotherFlush = isFlushing
-            isFlushing = true
-            return !needsAnotherFlush
-        }
     }
 
     let replica: Replica
@@ -49,7 +44,7 @@ struct ReplicaFlusher: ReplicaComponent {
 
     // MARK: Requesting flushes
 
-    /// Starts a flush at the end of this turn of the event loop, or after the running flush.
+    /// Starts a flush at the end of this turn of the event loop, or as soon as the running flushes allow.
     ///
     /// The flushes of all partitions of the loop are submitted together, so that they wake one thread.
     func schedule() {
@@ -86,14 +81,31 @@ struct ReplicaFlusher: ReplicaComponent {
 
     // MARK: Running flushes
 
-    /// Returns the flush to submit; `nil` without a log, or if it has to wait for the running flush.
+    /// Returns the flush to submit; `nil` without a log, or if it has to wait for a running flush.
     func takeScheduled() -> (ticket: FlushTicket, disk: ReplicaDisk)? {
         replica.flushState.isScheduled = false
-        guard let opened = replica.inService, replica.flushState.begin() else { return nil }
+        guard let opened = replica.inService, mayStartFlush(of: opened.log) else { return nil }
         let ticket = opened.log.prepareFlush(keepsCache: expectsReaders)
+        replica.flushState.pipeline.started(isLarge: ticket.isLarge, now: shard.now)
         replica.flushState.intervalStart = shard.now
         replica.flushState.requestedEnd = ticket.end
         return (ticket, opened.disk)
+    }
+
+    /// Returns whether a flush may start now; if not, schedules it again when that may have changed.
+    private func mayStartFlush(of log: Log) -> Bool {
+        let now = shard.now
+        let decision = replica.flushState.pipeline.decide(
+            hasNewRecords: log.logEndOffset > replica.flushState.requestedEnd, now: now)
+        replica.flushState.needsAnotherFlush = decision != .start
+        if case .waitUntil(let time) = decision, !replica.flushState.isRetryScheduled {
+            replica.flushState.isRetryScheduled = true
+            eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds((time - now).nanoseconds)) {
+                replica.flushState.isRetryScheduled = false
+                if replica.flushState.needsAnotherFlush { schedule() }
+            }
+        }
+        return decision == .start
     }
 
     /// Whether the records are likely to be read soon: by consumers, followers or the cleaner.
@@ -109,7 +121,7 @@ struct ReplicaFlusher: ReplicaComponent {
 
     func completed(_ ticket: FlushTicket, _ result: Result<Void, LogError>) {
         eventLoop.preconditionInEventLoop()
-        replica.flushState.isFlushing = false
+        replica.flushState.pipeline.completed(now: shard.now)
         guard let log else { return }
         if case .failure(let error) = result {
             // P1, S6: after a failed fsync the page cache may never reach the disk, so none of it counts as durable.

@@ -18,8 +18,7 @@ struct ReplicaRoleTests {
             _ = try await cluster.produce(["first"], to: "t", at: 1)
             let replica = try #require(try cluster.manager(2).replica(topic: "t", partition: 0))
             // Simulate a slow flush on broker 2.
-            let begins = try await replica.eventLoop.submit { replica.flushState.begin() }.get()
-            #expect(begins)
+            try await replica.eventLoop.submit { replica.stallFlushes() }.get()
             _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
             try await cluster.eventually("2 has the record, but not durably") {
                 let status = try await cluster.status("t", at: 2)
@@ -31,12 +30,7 @@ struct ReplicaRoleTests {
                 try await replica.eventLoop.submit { replica.follower?.leaderEpoch == epoch }.get()
             }
             #expect(try await cluster.consume("t", at: 1) == ["first"])
-            try await replica.eventLoop.submit {
-                let log = try #require(replica.log)
-                let ticket = log.prepareFlush()
-                try log.flush()
-                replica.flusher.completed(ticket, .success(()))
-            }.get()
+            try await replica.eventLoop.submit { try replica.resumeFlushes() }.get()
             try await cluster.eventually("it is committed, though nothing more is written") {
                 try await cluster.consume("t", at: 1) == ["first", "second"]
             }
@@ -53,5 +47,17 @@ struct ReplicaRoleTests {
                 #expect(replica.readers.tokens.count < WaitingReaders.minLimit)
             }.get()
         }
+    }
+}
+
+extension Replica {
+    /// Simulates a flush that takes until `resumeFlushes`, and that no other overlaps.
+    func stallFlushes() { flushState.pipeline.started(isLarge: true, now: shard.now) }
+
+    func resumeFlushes() throws {
+        let log = try #require(log)
+        let ticket = log.prepareFlush()
+        try log.flush()
+        flusher.completed(ticket, .success(()))
     }
 }
