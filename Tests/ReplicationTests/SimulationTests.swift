@@ -6,8 +6,8 @@ import Testing
 /// Whole partitions under faults.
 @Suite("Simulated partition")
 struct SimulationTests {
-    /// P1 to P3, P6, P13, P14, P15, P17, P23 and L6 under message loss, delay, partitions, power loss, replaced disks,
-    /// corrupt logs, false fencing and slow metadata; then everything heals and must converge.
+    /// P1 to P3, P6, P13, P14, P15, P17, P23, P25 and L6 under message loss, delay, partitions, power loss, replaced
+    /// disks, corrupt logs, false fencing and slow metadata; then everything heals and must converge.
     @Test(
         "Random faults break no invariant, and the partition heals",
         arguments: Seeds.halves(usually: 50))
@@ -16,6 +16,7 @@ struct SimulationTests {
         var acknowledged = 0
         var lostDisks = 0
         var repairs = 0
+        var streamedResponses = 0
         for seed in seeds {
             let simulation = try PartitionSimulation(seed: seed)
             run(simulation)
@@ -23,10 +24,12 @@ struct SimulationTests {
             acknowledged += simulation.acknowledged.count
             lostDisks += simulation.lostDisks
             repairs += simulation.repairs
+            streamedResponses += simulation.streamedResponses
         }
         guard seeds.count >= 25 else { return }
         // The runs are worth something only if there was something to lose.
         #expect(elections > 100 && acknowledged > 500 && lostDisks > 0 && repairs > 0)
+        #expect(streamedResponses > 500)
     }
 
     /// P23: proves that the runs above exercise the rule.

@@ -33,6 +33,10 @@ package struct FollowerResponse: Sendable {
     var content: Content
     /// The id of the fetch that this responds to; see `FollowerUpdate`.
     var fetchID: UInt64 = 0
+    /// Whether more responses to the same fetch follow these records; see `FollowerCursor`.
+    var keepsFetchOpen = false
+    /// The offset after the records; known to the leader only.
+    var endOffset: Offset = 0
 
     static func failure(_ id: TopicPartition, _ fetch: FollowerFetch, _ code: ErrorCode) -> Self {
         FollowerResponse(
@@ -88,7 +92,7 @@ extension Replica {
 
     /// Returns the response for a waiting follower, or `nil` while there is nothing to send.
     func response(for follower: FollowedPartition, maxBytes: Int) -> FollowerResponse? {
-        let fetch = follower.fetch
+        let fetch = follower.cursor.next
         guard let log, let leader, leader.follower(follower.follower) === follower else {
             return .failure(id, fetch, .notLeaderOrFollower)
         }
@@ -117,6 +121,7 @@ extension Replica {
             }
             response.hasMore = batches.end < log.logEndOffset
             response.content = .batches(batches.bytes)
+            response.endOffset = batches.end
             try verifyResentBatches(fetch, batches.bytes, by: leader)
             shard.replicationCounts.sentBytes += batches.bytes.readableBytes
         } catch {
@@ -158,7 +163,8 @@ extension Replica {
     ) throws(LogError) {
         guard bytes.readableBytes > 0 else { return }
         let last = leader.lastServedOffsets.updateValue(fetch.position, forKey: fetch.follower)
-        guard last == fetch.position else { return }
+        // Later responses may have been in flight when the follower rejected this one.
+        guard let last, last >= fetch.position else { return }
         let corruption = bytes.withUnsafeReadableBytes { bytes -> RecordError? in
             var rest = bytes[...]
             do throws(RecordError) {

@@ -32,8 +32,8 @@ final class FollowerAppendBatch: @unchecked Sendable {
             switch replica.receive(delivery) {
             case .applied(let position, let isUnsynced):
                 if isUnsynced { unsynced.append(replica) }
-                // The leader commits only durable records, so the next fetch waits for the flush and reports it, unless
-                // the leader has more records already. After an empty response the last fetch is still pending.
+                // The leader commits only durable records, so the next report waits for the flush, unless the leader
+                // has more records already. After an empty response there is nothing to report.
                 if isUnsynced ? delivery.hasMore : !delivery.content.isEmpty {
                     positions.append((replica.id, position))
                 }

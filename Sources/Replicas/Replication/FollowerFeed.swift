@@ -17,6 +17,7 @@ package final class FollowerFeed: @unchecked Sendable {
         var fetch: FollowerFetch
         var fetchID: UInt64
         var isLeaving: Bool
+        var credit: Int
     }
 
     package let stream: FollowerStream
@@ -90,7 +91,7 @@ package final class FollowerFeed: @unchecked Sendable {
             if let existing { replica.leader?.remove(existing) }
             return nil
         }
-        // A follower repeats a fetch id until the response arrives; do not respond twice.
+        // A follower repeats a fetch id until the last response arrives; that must not reopen the fetch.
         let isFetch = existing.map { $0.isFetchPending || $0.fetchID != update.fetchID } ?? true
         if var rejection = replica.followerFetched(update.fetch) {
             guard isFetch else { return nil }
@@ -105,17 +106,19 @@ package final class FollowerFeed: @unchecked Sendable {
             rejection.fetchID = update.fetchID
             return rejection
         }
-        let partition = existing ?? FollowedPartition(replica, feed: self, fetch: update.fetch)
+        let cursor = FollowerCursor(update.fetch, credit: update.credit)
+        let partition = existing ?? FollowedPartition(replica, feed: self, cursor: cursor)
         if existing == nil { leader.add(partition) }
-        let sentHighWatermark = partition.fetch.highWatermark
-        partition.fetch = update.fetch
-        if partition.fetchID == update.fetchID {
-            // The follower may have sent its high watermark before it received the newer one from here.
-            partition.fetch.highWatermark = max(sentHighWatermark, update.fetch.highWatermark)
-        }
+        let isReport = existing?.fetchID == update.fetchID
+        if isReport { partition.cursor.reported(update.fetch) } else { partition.cursor = cursor }
         partition.fetchID = update.fetchID
         partition.isFetchPending = true
-        partition.markReady()
+        if !isReport || partition.cursor.next.position < leader.core.logEndOffset {
+            partition.markReady()
+        } else if leader.core.hasUpdate(for: partition.cursor.next) {
+            // Checking the partition now would send the high watermark without its delay.
+            partition.highWatermarkMoved()
+        }
         return nil
     }
 
@@ -203,10 +206,6 @@ package final class FollowerFeed: @unchecked Sendable {
             let budget = min(Self.messageBytes, maxBytes - unsentBytes) - bytes
             guard let response = response(for: partition, maxBytes: budget) else { continue }
             bytes += response.content.byteCount + Self.responseOverheadBytes
-            if !response.content.isEmpty {
-                partition.sentBytes = response.content.byteCount
-                partition.sentAt = shard.now
-            }
             responses.append(response)
         }
         deliver(responses)
@@ -274,18 +273,26 @@ package final class FollowerFeed: @unchecked Sendable {
         guard partition.isFetchPending,
             var response = partition.replica.response(for: partition, maxBytes: maxBytes)
         else { return nil }
-        if response.content.isEmpty {
+        response.fetchID = partition.fetchID
+        guard case .batches(let bytes) = response.content, let leader = partition.replica.leader
+        else {
+            partition.isFetchPending = false
+            return response
+        }
+        guard bytes.readableBytes > 0 else {
             guard partition.hasPendingHighWatermarkUpdate else {
                 highWatermarkMoved(partition)
                 return nil
             }
-            // The follower does not acknowledge these values.
-            partition.fetch.highWatermark = response.highWatermark
-            partition.fetch.logStartOffset = response.logStartOffset
-        } else {
-            partition.isFetchPending = false
+            partition.cursor.sentOffsets(of: leader.core)
+            return response
         }
-        response.fetchID = partition.fetchID
+        partition.sentBytes = bytes.readableBytes
+        partition.sentAt = shard.now
+        response.keepsFetchOpen = partition.cursor.sentRecords(
+            upTo: response.endOffset, bytes: bytes.readableBytes, by: leader.core)
+        partition.isFetchPending = response.keepsFetchOpen
+        if response.hasMore { partition.markReady() }
         return response
     }
 
@@ -324,8 +331,7 @@ package final class FollowedPartition {
 
     let replica: Replica
     package let feed: FollowerFeed
-    /// The follower's last update, plus the high watermark and log start offset that were sent to it since.
-    var fetch: FollowerFetch
+    var cursor: FollowerCursor
     var fetchID: UInt64 = 0
     var isFetchPending = false
     /// Whether it is in its shard's queue for a disk read, which is independent of `queue`.
@@ -338,13 +344,13 @@ package final class FollowedPartition {
     fileprivate var sentBytes = 0
     fileprivate var catchUpProgress: CatchUpProgress?
 
-    init(_ replica: Replica, feed: FollowerFeed, fetch: FollowerFetch) {
+    init(_ replica: Replica, feed: FollowerFeed, cursor: FollowerCursor) {
         self.replica = replica
         self.feed = feed
-        self.fetch = fetch
+        self.cursor = cursor
     }
 
-    var follower: NodeID { fetch.follower }
+    var follower: NodeID { cursor.next.follower }
 
     func markReady() { feed.markReady(self) }
 

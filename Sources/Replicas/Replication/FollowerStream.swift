@@ -87,7 +87,7 @@ package final class FollowerStream: @unchecked Sendable {
                 byShard[ObjectIdentifier(replica.shard), default: []].append(
                     FollowerFeed.Update(
                         replica: replica, fetch: fetch, fetchID: update.fetchID,
-                        isLeaving: update.isLeaving))
+                        isLeaving: update.isLeaving, credit: update.credit))
             } else if !update.isLeaving {
                 var response = FollowerResponse.failure(update.id, fetch, .unknownTopicOrPartition)
                 response.fetchID = update.fetchID

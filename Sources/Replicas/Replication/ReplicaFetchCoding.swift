@@ -29,6 +29,7 @@ package enum ReplicaFetchCoding {
                 entry.writeProtobufField(9, varint: Int64(bitPattern: update.fetchID))
             }
             if update.isLeaving { entry.writeProtobufField(10, varint: 1) }
+            if update.credit > 0 { entry.writeProtobufField(11, varint: Int64(update.credit)) }
             buffer.writeProtobufHead(6, length: entry.readableBytes)
             buffer.writeImmutableBuffer(entry)
         }
@@ -72,6 +73,7 @@ package enum ReplicaFetchCoding {
             highWatermark: 0)
         var fetchID: UInt64 = 0
         var isLeaving = false
+        var credit = 0
         while let (number, value) = reader.nextField() {
             if id.take(number, value) { continue }
             guard case .varint(let bits) = value else { continue }
@@ -86,6 +88,7 @@ package enum ReplicaFetchCoding {
             case 8: position.highWatermark = offset
             case 9: fetchID = bits
             case 10: isLeaving = bits != 0
+            case 11: credit = Int(clamping: bits)
             default: break
             }
         }
@@ -93,7 +96,8 @@ package enum ReplicaFetchCoding {
             position.durableEnd >= 0
         else { throw malformed }
         return FollowerUpdate(
-            id: partition, position: position, fetchID: fetchID, isLeaving: isLeaving)
+            id: partition, position: position, fetchID: fetchID, isLeaving: isLeaving,
+            credit: credit)
     }
 
     // MARK: Responses
@@ -130,6 +134,7 @@ package enum ReplicaFetchCoding {
             if response.fetchID > 0 {
                 entry.writeProtobufField(12, varint: Int64(bitPattern: response.fetchID))
             }
+            if response.keepsFetchOpen { entry.writeProtobufField(14, varint: 1) }
             head.writeProtobufHead(1, length: entry.readableBytes)
             head.writeImmutableBuffer(entry)
         }
@@ -197,6 +202,7 @@ package enum ReplicaFetchCoding {
             case (11, .varint(let bits)): response.hasMore = bits != 0
             case (12, .varint(let bits)): response.fetchID = bits
             case (13, .varint(let bits)): isPurged = bits != 0
+            case (14, .varint(let bits)): response.keepsFetchOpen = bits != 0
             default: break
             }
         }

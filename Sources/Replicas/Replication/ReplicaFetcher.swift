@@ -36,6 +36,8 @@ final class ReplicaFetcher: @unchecked Sendable {
         var fetchID: UInt64 = 0
         /// Whether that fetch awaits its response; false during an append, a backoff or throttling.
         var isFetchPending = false
+        /// Whether that fetch has stayed open after a response with records.
+        var isStreaming = false
         /// The number of consecutive failures.
         var failures = 0
     }
@@ -201,7 +203,10 @@ final class ReplicaFetcher: @unchecked Sendable {
     /// A refused connection means that the process is gone, and each attempt encodes every partition.
     private static let connectionRefusedBackoff = Duration.milliseconds(50)
 
-    /// Larger responses hold the flow control window until they are appended; a partition has one smaller one at most.
+    /// A partition's credit; more would only delay the records of other partitions.
+    private static let maxCredit = 2 << 20
+
+    /// Larger responses hold the flow control window until they are appended, as do all of an open fetch.
     private static let windowThresholdBytes = 16 << 10
 
     /// Shorter than any `replica.lag.time.max.ms`.
@@ -235,9 +240,12 @@ final class ReplicaFetcher: @unchecked Sendable {
         guard let entry = fetchStates[id], entry.position.leaderEpoch == position.leaderEpoch else {
             return
         }
+        // The leader expects the appends of an open fetch.
         let hasMoved =
-            entry.position.offset != position.offset
-            || entry.position.lastFetchedEpoch != position.lastFetchedEpoch
+            entry.isStreaming
+            ? position.offset < entry.position.offset
+            : entry.position.offset != position.offset
+                || entry.position.lastFetchedEpoch != position.lastFetchedEpoch
         fetchStates[id]?.position = position
         guard !entry.isFetchPending || hasMoved else { return scheduleUpdate(of: id) }
         fetchStates[id]?.isFetchPending = false
@@ -252,6 +260,7 @@ final class ReplicaFetcher: @unchecked Sendable {
         lastFetchID += 1
         fetchStates[id]?.fetchID = lastFetchID
         fetchStates[id]?.isFetchPending = true
+        fetchStates[id]?.isStreaming = false
         scheduleUpdate(of: id)
     }
 
@@ -272,7 +281,11 @@ final class ReplicaFetcher: @unchecked Sendable {
             guard let entry = fetchStates[id] else { return FollowerUpdate(leaving: id) }
             // The leader does not know a replica before its first fetch, and would take any update for one.
             guard entry.fetchID > 0 else { return nil }
-            return FollowerUpdate(id: id, position: entry.position, fetchID: entry.fetchID)
+            // A throttled replica pays for each response in advance, and a repair probe needs only one.
+            let isSingle = throttledFetches.contains(id) || entry.position.highWatermark < 0
+            return FollowerUpdate(
+                id: id, position: entry.position, fetchID: entry.fetchID,
+                credit: isSingle ? 0 : min(options.maxBytes, Self.maxCredit))
         }
         changedPartitions = []
         connection.send(
@@ -315,7 +328,13 @@ final class ReplicaFetcher: @unchecked Sendable {
                 entry.fetchID == response.fetchID
             else { continue }
             // A high watermark update alone leaves the fetch pending.
-            if !response.content.isEmpty { fetchStates[response.id]?.isFetchPending = false }
+            if !response.content.isEmpty {
+                fetchStates[response.id]?.isFetchPending = response.keepsFetchOpen
+                fetchStates[response.id]?.isStreaming = response.keepsFetchOpen
+            }
+            // P25: later responses to a fetch continue a record of the leader's epoch.
+            var requested = entry.position
+            if entry.isStreaming { requested.lastFetchedEpoch = requested.leaderEpoch }
             // A newer high watermark may come before records that are still being read.
             if case .batches(let bytes) = response.content,
                 bytes.readableBytes > 0 || entry.position.offset >= response.highWatermark
@@ -325,11 +344,12 @@ final class ReplicaFetcher: @unchecked Sendable {
                     at: CatchUpProgress(offset: entry.position.offset, end: response.highWatermark))
             }
             // Small responses release the window at once, which saves a hop between event loops.
-            let holdsFlowControlWindow = response.content.byteCount > Self.windowThresholdBytes
+            let holdsFlowControlWindow =
+                response.keepsFetchOpen || response.content.byteCount > Self.windowThresholdBytes
             if holdsFlowControlWindow { releasableBytes -= response.content.byteCount }
             byShard[ObjectIdentifier(entry.replica.shard), default: []].append(
                 FollowerDelivery(
-                    replica: entry.replica, fetchID: response.fetchID, requested: entry.position,
+                    replica: entry.replica, fetchID: response.fetchID, requested: requested,
                     leaderEpoch: response.leaderEpoch, fetchOffset: response.fetchOffset,
                     highWatermark: response.highWatermark, logStartOffset: response.logStartOffset,
                     hasMore: response.hasMore, content: response.content,

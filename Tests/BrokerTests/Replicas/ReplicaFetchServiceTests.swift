@@ -22,7 +22,7 @@ import Testing
 
         func update(
             _ position: Offset, highWatermark: Offset = 0, of partition: TopicPartition? = nil,
-            durable: Offset? = nil, fetchID: UInt64 = 0
+            durable: Offset? = nil, fetchID: UInt64 = 0, credit: Int = 0
         ) -> FollowerUpdate {
             FollowerUpdate(
                 id: partition ?? id,
@@ -30,7 +30,7 @@ import Testing
                     leaderEpoch: leaderEpoch, offset: position,
                     lastFetchedEpoch: position == 0 ? .none : leaderEpoch,
                     durableEnd: durable ?? position, logStartOffset: 0,
-                    highWatermark: highWatermark), fetchID: fetchID)
+                    highWatermark: highWatermark), fetchID: fetchID, credit: credit)
         }
 
         func message(
@@ -180,6 +180,23 @@ import Testing
             #expect(stream.records == [1])
             stream.send(follower.update(1, fetchID: 2))
             try await cluster.eventually("it gets the second record") { stream.records == [1, 2] }
+            stream.stream.cancel()
+        }
+    }
+
+    @Test("P25: a fetch with credit gets records until the credit is exhausted, and commits none")
+    func aFetchWithCreditStaysOpen() async throws {
+        try await withFollower { cluster, follower in
+            let credit = 3 * FollowerCursor.minCost
+            let stream = follower.follow(follower.update(0, fetchID: 1, credit: credit))
+            for count in 1...3 {
+                try await cluster.eventually("it gets a record") { stream.records.count == count }
+                _ = try await cluster.produce(["next"], to: "t", at: 1, acks: .leader)
+            }
+            #expect(try await !isWaiting(cluster))
+            #expect(stream.responses.map(\.fetchOffset) == [0, 1, 2])
+            #expect(stream.responses.map(\.keepsFetchOpen) == [true, true, false])
+            #expect(try await cluster.status("t", at: 1).highWatermark == 0)
             stream.stream.cancel()
         }
     }

@@ -212,18 +212,22 @@ extension PartitionSimulation {
     // MARK: Disks
 
     func startFlush(_ id: NodeID) {
-        guard let replica = replicas[id], replica.isUp, !replica.flushing,
-            replica.log.durableEnd < replica.log.end
+        guard let replica = replicas[id], replica.isUp,
+            replica.log.durableEnd < replica.log.end,
+            replica.flushes.decide(hasNewRecords: true, now: now) == .start
         else { return }
-        replicas[id]?.flushing = true
+        replicas[id]?.flushes.started(isLarge: false, now: now)
+        // Overlapping flushes complete in any order.
         schedule(
-            .flush(id, end: replica.log.end, truncations: replica.log.truncations),
+            .flush(
+                id, end: replica.log.end, truncations: replica.log.truncations,
+                incarnation: replica.incarnation),
             in: randomDelay(200...(!isHealed && chance(5) ? 200_000 : 8_000)))
     }
 
     func flushed(_ id: NodeID, _ end: Offset, _ truncations: Int) {
-        guard var replica = replicas[id], replica.isUp, replica.flushing else { return }
-        replica.flushing = false
+        guard var replica = replicas[id], replica.isUp else { return }
+        replica.flushes.completed(now: now)
         replica.log.flushed(to: end, truncations: truncations)
         let durableEnd = replica.log.durableEnd
         if case .follower(var follower) = replica.role {
@@ -245,7 +249,7 @@ extension PartitionSimulation {
         replica.log.crash(using: &generator)
         replica.role = .none
         replica.pending = []
-        replica.flushing = false
+        replica.flushes = FlushPipeline()
         replica.following = StreamEnd()
         replica.streams = [:]
         replica.highWatermark = min(replica.checkpoint, replica.log.end)

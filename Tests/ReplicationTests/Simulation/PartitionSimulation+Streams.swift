@@ -19,6 +19,7 @@ struct SimulatedStream {
 struct FollowerUpdate {
     var fetch: FollowerFetch
     var fetchID: Int
+    var credit: Int
 }
 
 /// A leader's reply to a fetch; without a response, the leader does not serve the follower.
@@ -26,6 +27,7 @@ struct LeaderReply {
     var response: PartitionFollower.Response?
     var entries: [SimulatedLog.Entry] = []
     var fetchID: Int
+    var keepsFetchOpen = false
 }
 
 /// A follower's end of its stream.
@@ -34,13 +36,16 @@ struct StreamEnd {
     var lastSent: FollowerFetch?
     /// The outstanding fetch id.
     var fetchID: Int?
+    /// Whether that fetch has stayed open after a response with records.
+    var isStreaming = false
     var lastSentAt = MonotonicTime.zero
 }
 
 /// The leader's state for a follower's stream, which may have ended since.
 struct FollowerStreamState {
     var stream: Int
-    var update: FollowerUpdate
+    var fetchID: Int
+    var cursor: FollowerCursor
     var hasPendingFetch: Bool
     /// The end of what it was sent.
     var sentEnd: Offset
@@ -117,12 +122,21 @@ extension PartitionSimulation {
         let hasUpdate = hasMoved || end.lastSent?.durableEnd != fetch.durableEnd
         if hasUpdate || end.fetchID == nil {
             fetchCount += 1
-            let fetchID = hasMoved ? fetchCount : end.fetchID ?? fetchCount
+            // The leader expects the appends of an open fetch.
+            let isExpected =
+                end.isStreaming && end.lastSent?.leaderEpoch == fetch.leaderEpoch
+                && end.lastSent.map { $0.position <= fetch.position } == true
+            let fetchID = hasMoved && !isExpected ? fetchCount : end.fetchID ?? fetchCount
+            if fetchID != end.fetchID { end.isStreaming = false }
+            // A 0.9.0 follower gives no credit, and a small credit is often exhausted.
+            let credit = [0, 4 << 10, 1 << 20, 1 << 20][number % 4]
             end.fetchID = fetchID
             end.lastSent = fetch
             end.lastSentAt = now
             post(
-                .update(FollowerUpdate(fetch: fetch, fetchID: fetchID), stream: number), .up,
+                .update(
+                    FollowerUpdate(fetch: fetch, fetchID: fetchID, credit: credit), stream: number),
+                .up,
                 on: number)
         } else if now - end.lastSentAt >= Self.beat {
             end.lastSentAt = now
@@ -139,13 +153,27 @@ extension PartitionSimulation {
             guard replica.following.stream == number, replica.following.fetchID == reply.fetchID
             else { return }
         }
-        guard let response = reply.response else {
+        guard var response = reply.response else {
             replicas[id]?.following.fetchID = nil
             return
         }
         // A high watermark update alone leaves the fetch outstanding.
-        if response.content != .batches(nil) { replicas[id]?.following.fetchID = nil }
-        receive(response, reply.entries, at: id)
+        if response.content != .batches(nil) {
+            if !reply.keepsFetchOpen { replicas[id]?.following.fetchID = nil }
+            replicas[id]?.following.isStreaming = reply.keepsFetchOpen
+        }
+        if replica.following.isStreaming {
+            // P25: the epoch is not on the wire; later responses to a fetch continue a record of the leader's epoch.
+            response.lastFetchedEpoch = response.leaderEpoch
+            if !reply.entries.isEmpty { streamedResponses += 1 }
+        }
+        // An append may fail, as on a full disk, while later responses are in flight.
+        let fails = reply.keepsFetchOpen && !isHealed && chance(2)
+        if !fails { receive(response, reply.entries, at: id) }
+        let end = response.fetchOffset + Int64(reply.entries.count)
+        if reply.keepsFetchOpen, replicas[id]?.log.end != end {
+            replicas[id]?.following.fetchID = nil
+        }
     }
 
     // MARK: The leader's end
@@ -164,7 +192,7 @@ extension PartitionSimulation {
         withLeader(id) { [now] leader, replica in
             let known = replica.followed[follower].flatMap { $0.stream == number ? $0 : nil }
             let isNewFetch =
-                known.map { $0.hasPendingFetch || $0.update.fetchID != update.fetchID } ?? true
+                known.map { $0.hasPendingFetch || $0.fetchID != update.fetchID } ?? true
             let (decision, effects) = leader.fetched(
                 update.fetch, epochEnd: replica.log.epochEnd, now: now)
             guard decision == .serve else {
@@ -181,19 +209,14 @@ extension PartitionSimulation {
             rejection = nil
             replica.reportedDurableEnds[follower] = min(
                 update.fetch.durableEnd, update.fetch.position)
-            var streamState =
-                known
-                ?? FollowerStreamState(
-                    stream: number, update: update, hasPendingFetch: true,
-                    sentEnd: update.fetch.position)
-            let sentHighWatermark = streamState.update.fetch.highWatermark
-            let isSameFetch = streamState.update.fetchID == update.fetchID
-            streamState.update = update
-            if isSameFetch {
-                streamState.update.fetch.highWatermark = max(
-                    sentHighWatermark, update.fetch.highWatermark)
+            var streamState = FollowerStreamState(
+                stream: number, fetchID: update.fetchID,
+                cursor: FollowerCursor(update.fetch, credit: update.credit),
+                hasPendingFetch: isNewFetch, sentEnd: known?.sentEnd ?? update.fetch.position)
+            if let known, known.fetchID == update.fetchID {
+                streamState.cursor = known.cursor
+                streamState.cursor.reported(update.fetch)
             }
-            streamState.hasPendingFetch = isNewFetch
             replica.followed[follower] = streamState
             return effects
         }
@@ -203,27 +226,38 @@ extension PartitionSimulation {
     /// Sends updates to the followers with an outstanding fetch.
     func updateFollowers(of id: NodeID) {
         guard let replica = replicas[id], case .leader(let leader) = replica.role else { return }
-        for (follower, streamState) in replica.followed.sorted(by: { $0.key < $1.key })
-        where streamState.hasPendingFetch && !isThrottled(follower, by: leader) {
-            let fetch = streamState.update.fetch
-            var reply = LeaderReply(fetchID: streamState.update.fetchID)
-            if leader.hasProgress(of: follower) {
-                guard leader.hasUpdate(for: fetch),
-                    let (response, entries) = makeResponse(
-                        to: fetch, .serve, by: leader, replica.log)
-                else { continue }
-                reply.response = response
-                reply.entries = entries
+        for (follower, var state) in replica.followed.sorted(by: { $0.key < $1.key }) {
+            while state.hasPendingFetch, !isThrottled(follower, by: leader),
+                let reply = nextReply(&state, by: leader, replica.log)
+            {
+                post(.reply(reply, stream: state.stream), .down, on: state.stream)
             }
-            // Otherwise its progress was reset, and it must report it again.
-            replicas[id]?.followed[follower]?.update.fetch.highWatermark = leader.highWatermark
-            if reply.response?.content != .batches(nil) {
-                replicas[id]?.followed[follower]?.hasPendingFetch = false
-                replicas[id]?.followed[follower]?.sentEnd =
-                    fetch.position + Int64(reply.entries.count)
-            }
-            post(.reply(reply, stream: streamState.stream), .down, on: streamState.stream)
+            replicas[id]?.followed[follower] = state
         }
+    }
+
+    private func nextReply(
+        _ state: inout FollowerStreamState, by leader: PartitionLeader, _ log: SimulatedLog
+    ) -> LeaderReply? {
+        let fetch = state.cursor.next
+        guard leader.hasProgress(of: fetch.follower) else {
+            // Its progress was reset, and it must report it again.
+            state.hasPendingFetch = false
+            return LeaderReply(fetchID: state.fetchID)
+        }
+        guard leader.hasUpdate(for: fetch),
+            let (response, entries) = makeResponse(to: fetch, .serve, by: leader, log)
+        else { return nil }
+        var reply = LeaderReply(response: response, entries: entries, fetchID: state.fetchID)
+        if entries.isEmpty {
+            state.cursor.sentOffsets(of: leader)
+        } else {
+            state.sentEnd = fetch.position + Int64(entries.count)
+            reply.keepsFetchOpen = state.cursor.sentRecords(
+                upTo: state.sentEnd, bytes: entries.count * 300, by: leader)
+            state.hasPendingFetch = reply.keepsFetchOpen
+        }
+        return reply
     }
 
     /// When the follower was last known to be connected, with its last fetch still current.
@@ -244,7 +278,7 @@ extension PartitionSimulation {
             default: return []
             }
             guard end > 0 else { return [] }
-            var fetch = streamState.update.fetch
+            var fetch = streamState.cursor.next
             fetch.position = end
             fetch.durableEnd = end
             fetch.lastFetchedEpoch = replica.log.entries[Int(end.rawValue) - 1].epoch

@@ -35,7 +35,7 @@ final class PartitionSimulation {
         case streamLost(Int)
         /// A broker is partitioned from the other brokers, but not from the controller.
         case isolate(NodeID)
-        case flush(NodeID, end: Offset, truncations: Int)
+        case flush(NodeID, end: Offset, truncations: Int, incarnation: Int)
         case alter(ISRProposal, from: NodeID, incarnation: Int)
         case altered(attempt: UInt64, ISRProposalOutcome, NodeID, LeaderEpoch, incarnation: Int)
         case reassign
@@ -80,7 +80,7 @@ final class PartitionSimulation {
         var highWatermark: Offset = 0
         var checkpoint: Offset = 0
         var pending: [Pending] = []
-        var flushing = false
+        var flushes = FlushPipeline()
         /// Its stream to the leader.
         var following = StreamEnd()
         /// The newest stream of each follower, as this broker knows it.
@@ -125,6 +125,8 @@ final class PartitionSimulation {
     var reassignments = 0
     /// The number of fetches sent.
     var fetchCount = 0
+    /// The responses with records that followed another to the same fetch.
+    var streamedResponses = 0
     /// The number of ISR removals before the lag time had expired.
     var earlyISRRemovals = 0
     private var checkedElection = LeaderEpoch.none
@@ -267,7 +269,8 @@ final class PartitionSimulation {
         case .reply(let reply, let stream): receive(reply, on: stream)
         case .streamLost(let stream): streamLost(stream)
         case .isolate(let id): isolate(id)
-        case .flush(let id, let end, let truncations): flushed(id, end, truncations)
+        case .flush(let id, let end, let truncations, let incarnation):
+            if replicas[id]?.incarnation == incarnation { flushed(id, end, truncations) }
         case .alter(let proposal, let id, let incarnation):
             let outcome = try controller.alter(proposal, from: id)
             announceMetadata()
