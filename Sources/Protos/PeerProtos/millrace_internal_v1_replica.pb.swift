@@ -63,7 +63,7 @@ package nonisolated struct WireReplicaFetchRequest: Sendable {
 
   package var brokerEpoch: Int64 = 0
 
-  /// The limit for all partitions together.
+  /// The limit for all partitions of the stream together.
   package var maxBytes: Int32 = 0
 
   package var partitions: [WireReplicaFetchRequest.PartitionPosition] = []
@@ -71,6 +71,10 @@ package nonisolated struct WireReplicaFetchRequest: Sendable {
   /// The record bytes per second that clients recently fetched from the follower. The leader uses this to balance
   /// preferred read replicas.
   package var servedBytes: Int64 = 0
+
+  /// Distinguishes the follower's parallel streams, which have disjoint partitions. A new stream ends the one with the
+  /// same id, and those of earlier broker epochs. A stream with id 0 may have any partition, so it is parallel to none.
+  package var streamID: Int32 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -106,6 +110,10 @@ package nonisolated struct WireReplicaFetchRequest: Sendable {
     /// True if the follower has stopped replicating the partition from this leader.
     package var isRemoved: Bool = false
 
+    /// The record bytes that the leader may send beyond the last reported `fetch_offset` without ending the fetch. With
+    /// 0, and from a 0.9.0 leader, a fetch gets one response with records.
+    package var creditBytes: Int64 = 0
+
     package var unknownFields = SwiftProtobuf.UnknownStorage()
 
     package init() {}
@@ -120,6 +128,9 @@ package nonisolated struct WireReplicaFetchResponse: Sendable {
   // methods supported on all messages.
 
   package var partitions: [WireReplicaFetchResponse.PartitionData] = []
+
+  /// False from a 0.9.0 leader, which ignores `stream_id`. The follower then uses one stream for all partitions.
+  package var acceptsParallelStreams: Bool = false
 
   /// The concatenated record batches of all partitions, in order. Each partition has `size` bytes.
   package var recordBatches: Data = Data()
@@ -156,7 +167,8 @@ package nonisolated struct WireReplicaFetchResponse: Sendable {
 
     package var divergingEndOffset: Int64 = 0
 
-    /// The offset that was requested, so that a stale response can be detected.
+    /// The offset that was requested, or the end of the previous response to the same fetch, so that a stale response can
+    /// be detected.
     package var fetchOffset: Int64 = 0
 
     package var size: Int32 = 0
@@ -170,6 +182,10 @@ package nonisolated struct WireReplicaFetchResponse: Sendable {
     /// With OFFSET_OUT_OF_RANGE: compaction has purged tombstones or transaction markers that the follower never
     /// received, so it must copy the log again from `log_start_offset`. No committed record is lost.
     package var isPurged: Bool = false
+
+    /// True if the leader sends the following records without another fetch. Set only if the fetch has credit left, and
+    /// the last batch is of the leader's own epoch.
+    package var keepsFetchOpen: Bool = false
 
     package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -246,7 +262,7 @@ nonisolated extension WireProbeResponse: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension WireReplicaFetchRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ReplicaFetchRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}replica_id\0\u{3}broker_epoch\0\u{3}max_bytes\0\u{2}\u{2}partitions\0\u{3}served_bytes\0\u{c}\u{5}\u{1}")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}replica_id\0\u{3}broker_epoch\0\u{3}max_bytes\0\u{2}\u{2}partitions\0\u{3}served_bytes\0\u{3}stream_id\0\u{c}\u{5}\u{1}")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -260,6 +276,7 @@ nonisolated extension WireReplicaFetchRequest: SwiftProtobuf.Message, SwiftProto
       case 4: try { try decoder.decodeSingularInt32Field(value: &self.maxBytes) }()
       case 6: try { try decoder.decodeRepeatedMessageField(value: &self.partitions) }()
       case 7: try { try decoder.decodeSingularInt64Field(value: &self.servedBytes) }()
+      case 8: try { try decoder.decodeSingularInt32Field(value: &self.streamID) }()
       default: break
       }
     }
@@ -284,6 +301,9 @@ nonisolated extension WireReplicaFetchRequest: SwiftProtobuf.Message, SwiftProto
     if self.servedBytes != 0 {
       try visitor.visitSingularInt64Field(value: self.servedBytes, fieldNumber: 7)
     }
+    if self.streamID != 0 {
+      try visitor.visitSingularInt32Field(value: self.streamID, fieldNumber: 8)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -294,6 +314,7 @@ nonisolated extension WireReplicaFetchRequest: SwiftProtobuf.Message, SwiftProto
     if lhs.maxBytes != rhs.maxBytes {return false}
     if lhs.partitions != rhs.partitions {return false}
     if lhs.servedBytes != rhs.servedBytes {return false}
+    if lhs.streamID != rhs.streamID {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -301,7 +322,7 @@ nonisolated extension WireReplicaFetchRequest: SwiftProtobuf.Message, SwiftProto
 
 nonisolated extension WireReplicaFetchRequest.PartitionPosition: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = WireReplicaFetchRequest.protoMessageName + ".PartitionPosition"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}partition\0\u{3}leader_epoch\0\u{3}fetch_offset\0\u{3}last_fetched_epoch\0\u{3}durable_offset\0\u{3}log_start_offset\0\u{3}high_watermark\0\u{3}fetch_id\0\u{3}is_removed\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}partition\0\u{3}leader_epoch\0\u{3}fetch_offset\0\u{3}last_fetched_epoch\0\u{3}durable_offset\0\u{3}log_start_offset\0\u{3}high_watermark\0\u{3}fetch_id\0\u{3}is_removed\0\u{3}credit_bytes\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -319,6 +340,7 @@ nonisolated extension WireReplicaFetchRequest.PartitionPosition: SwiftProtobuf.M
       case 8: try { try decoder.decodeSingularInt64Field(value: &self.highWatermark) }()
       case 9: try { try decoder.decodeSingularUInt64Field(value: &self.fetchID) }()
       case 10: try { try decoder.decodeSingularBoolField(value: &self.isRemoved) }()
+      case 11: try { try decoder.decodeSingularInt64Field(value: &self.creditBytes) }()
       default: break
       }
     }
@@ -355,6 +377,9 @@ nonisolated extension WireReplicaFetchRequest.PartitionPosition: SwiftProtobuf.M
     if self.isRemoved != false {
       try visitor.visitSingularBoolField(value: self.isRemoved, fieldNumber: 10)
     }
+    if self.creditBytes != 0 {
+      try visitor.visitSingularInt64Field(value: self.creditBytes, fieldNumber: 11)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -369,6 +394,7 @@ nonisolated extension WireReplicaFetchRequest.PartitionPosition: SwiftProtobuf.M
     if lhs.highWatermark != rhs.highWatermark {return false}
     if lhs.fetchID != rhs.fetchID {return false}
     if lhs.isRemoved != rhs.isRemoved {return false}
+    if lhs.creditBytes != rhs.creditBytes {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -376,7 +402,7 @@ nonisolated extension WireReplicaFetchRequest.PartitionPosition: SwiftProtobuf.M
 
 nonisolated extension WireReplicaFetchResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ReplicaFetchResponse"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}partitions\0\u{4}\u{e}record_batches\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}partitions\0\u{3}accepts_parallel_streams\0\u{4}\u{d}record_batches\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -385,6 +411,7 @@ nonisolated extension WireReplicaFetchResponse: SwiftProtobuf.Message, SwiftProt
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeRepeatedMessageField(value: &self.partitions) }()
+      case 2: try { try decoder.decodeSingularBoolField(value: &self.acceptsParallelStreams) }()
       case 15: try { try decoder.decodeSingularBytesField(value: &self.recordBatches) }()
       default: break
       }
@@ -395,6 +422,9 @@ nonisolated extension WireReplicaFetchResponse: SwiftProtobuf.Message, SwiftProt
     if !self.partitions.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.partitions, fieldNumber: 1)
     }
+    if self.acceptsParallelStreams != false {
+      try visitor.visitSingularBoolField(value: self.acceptsParallelStreams, fieldNumber: 2)
+    }
     if !self.recordBatches.isEmpty {
       try visitor.visitSingularBytesField(value: self.recordBatches, fieldNumber: 15)
     }
@@ -403,6 +433,7 @@ nonisolated extension WireReplicaFetchResponse: SwiftProtobuf.Message, SwiftProt
 
   package static func ==(lhs: WireReplicaFetchResponse, rhs: WireReplicaFetchResponse) -> Bool {
     if lhs.partitions != rhs.partitions {return false}
+    if lhs.acceptsParallelStreams != rhs.acceptsParallelStreams {return false}
     if lhs.recordBatches != rhs.recordBatches {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
@@ -411,7 +442,7 @@ nonisolated extension WireReplicaFetchResponse: SwiftProtobuf.Message, SwiftProt
 
 nonisolated extension WireReplicaFetchResponse.PartitionData: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = WireReplicaFetchResponse.protoMessageName + ".PartitionData"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}partition\0\u{1}error\0\u{3}leader_epoch\0\u{3}high_watermark\0\u{3}log_start_offset\0\u{3}diverging_epoch\0\u{3}diverging_end_offset\0\u{3}fetch_offset\0\u{1}size\0\u{3}has_more\0\u{3}fetch_id\0\u{3}is_purged\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}partition\0\u{1}error\0\u{3}leader_epoch\0\u{3}high_watermark\0\u{3}log_start_offset\0\u{3}diverging_epoch\0\u{3}diverging_end_offset\0\u{3}fetch_offset\0\u{1}size\0\u{3}has_more\0\u{3}fetch_id\0\u{3}is_purged\0\u{3}keeps_fetch_open\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -432,6 +463,7 @@ nonisolated extension WireReplicaFetchResponse.PartitionData: SwiftProtobuf.Mess
       case 11: try { try decoder.decodeSingularBoolField(value: &self.hasMore_p) }()
       case 12: try { try decoder.decodeSingularUInt64Field(value: &self.fetchID) }()
       case 13: try { try decoder.decodeSingularBoolField(value: &self.isPurged) }()
+      case 14: try { try decoder.decodeSingularBoolField(value: &self.keepsFetchOpen) }()
       default: break
       }
     }
@@ -481,6 +513,9 @@ nonisolated extension WireReplicaFetchResponse.PartitionData: SwiftProtobuf.Mess
     if self.isPurged != false {
       try visitor.visitSingularBoolField(value: self.isPurged, fieldNumber: 13)
     }
+    if self.keepsFetchOpen != false {
+      try visitor.visitSingularBoolField(value: self.keepsFetchOpen, fieldNumber: 14)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -498,6 +533,7 @@ nonisolated extension WireReplicaFetchResponse.PartitionData: SwiftProtobuf.Mess
     if lhs.hasMore_p != rhs.hasMore_p {return false}
     if lhs.fetchID != rhs.fetchID {return false}
     if lhs.isPurged != rhs.isPurged {return false}
+    if lhs.keepsFetchOpen != rhs.keepsFetchOpen {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

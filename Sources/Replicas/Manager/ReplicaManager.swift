@@ -370,9 +370,7 @@ package final class ReplicaManager: @unchecked Sendable {
     private func create(
         _ id: TopicPartition, topic: String, settings: ReplicaSettings, _ work: inout ShardWork
     ) -> Replica {
-        let slot = Int(
-            (id.topic.low &+ UInt64(truncatingIfNeeded: id.partition)) % UInt64(shards.count))
-        let shard = shards[slot]
+        let shard = shards[id.shardIndex(of: shards.count)]
         let replica = Replica(
             id: id, topic: topic, shard: shard, manager: self, settings: settings)
         index.value.withLock { index in

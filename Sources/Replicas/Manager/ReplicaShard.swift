@@ -359,3 +359,10 @@ package final class ReplicaShard: @unchecked Sendable {
         submitScheduledFlushes()
     }
 }
+
+extension TopicPartition {
+    /// Returns the index of the shard, and so of the event loop, that holds this partition's replica.
+    func shardIndex(of count: Int) -> Int {
+        Int((topic.low &+ UInt64(truncatingIfNeeded: partition)) % UInt64(count))
+    }
+}

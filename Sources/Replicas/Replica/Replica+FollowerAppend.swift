@@ -10,19 +10,13 @@ import Storage
 struct FollowerDelivery: Sendable {
     typealias Content = FollowerResponse.Content
 
-    var replica: Replica
-    var fetchID: UInt64
     /// The position that was fetched.
     var requested: PartitionFollower.Position
     var leaderEpoch: LeaderEpoch
     var fetchOffset: Offset
     var highWatermark: Offset
     var logStartOffset: Offset
-    /// Whether the leader has more records than it sent.
-    var hasMore: Bool
     var content: Content
-    /// Whether the bytes count against the flow control window until they are appended.
-    var holdsFlowControlWindow = false
 }
 
 /// The result of applying a `FollowerDelivery`.

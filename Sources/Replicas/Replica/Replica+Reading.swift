@@ -99,7 +99,7 @@ extension Replica {
             reason = "has lost contact with the controllers"
         } else if !assignment.isr.contains(environment.nodeID) {
             reason = "is not in sync"
-        } else if environment.fetchers.timeDisconnected(of: follower.leader, now: now)
+        } else if environment.fetchers.timeDisconnected(id, leader: follower.leader, now: now)
             > Self.leaderContactTimeout
         {
             reason = "has lost contact with the leader"

@@ -8,7 +8,8 @@ import Essentials
 /// - after an error, or when no response arrives within `timeout`, in which case it resumes later;
 /// - when producers have outpaced it for a `period`, in which case it goes to the back of the queue.
 struct CatchUpSlots {
-    static let slotCount = 4
+    /// The slots per leader, which the event loops divide among themselves.
+    static let totalSlots = 4
     static let timeout = Duration.seconds(5)
     static let period = Duration.seconds(60)
     /// How long a caught-up replica may lag again without a slot.
@@ -16,6 +17,7 @@ struct CatchUpSlots {
     /// It may be in the ISR already, because its leader learns that before its own broker does.
     static let gracePeriod = Duration.seconds(5)
 
+    private let slotCount: Int
     private var replicas: Set<TopicPartition> = []
     private var waiting: Set<TopicPartition> = []
     /// The waiting replicas in order; may contain stale entries.
@@ -28,6 +30,9 @@ struct CatchUpSlots {
     private var outpaced: Set<TopicPartition> = []
     /// The caught-up replicas, with the time at which each last had the whole log.
     private var caughtUp: [TopicPartition: MonotonicTime] = [:]
+
+    /// - Parameter shardCount: the number of event loops; each has at least one slot.
+    init(shardCount: Int = 1) { slotCount = max(1, Self.totalSlots / shardCount) }
 
     var isAnyWaiting: Bool { !waiting.isEmpty }
 
@@ -77,7 +82,7 @@ struct CatchUpSlots {
         guard !waiting.isEmpty else { return [] }
         for (replica, time) in holders where time + Self.timeout < now { holders[replica] = nil }
         var assigned: [TopicPartition] = []
-        while holders.count < Self.slotCount, let replica = queue.popFirst() {
+        while holders.count < slotCount, let replica = queue.popFirst() {
             guard waiting.remove(replica) != nil else { continue }
             holders[replica] = .distantFuture
             periods[replica] = nil

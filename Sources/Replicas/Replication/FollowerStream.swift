@@ -14,12 +14,16 @@ package protocol FollowerConnection: AnyObject {
     func end(because reason: Failure?)
 }
 
-/// One follower's replication stream for all partitions that this broker leads, with a `FollowerFeed` per event loop.
+/// One of a follower's replication streams, with a `FollowerFeed` for each event loop that has some of its partitions.
+///
+/// Between brokers with the same number of event loops, that is one feed.
 package final class FollowerStream: @unchecked Sendable {
     // Sendable: mutable state other than the atomics is used on `eventLoop` only.
 
     let follower: NodeID
     let brokerEpoch: BrokerEpoch
+    /// See `ReplicaFetchRequest.streamID`.
+    let id: Int
     /// The event loop of the connection.
     let eventLoop: any EventLoop
     private let replicas: ReplicaManager
@@ -35,12 +39,13 @@ package final class FollowerStream: @unchecked Sendable {
 
     /// - Parameter onEnd: called once.
     init(
-        of follower: NodeID, brokerEpoch: BrokerEpoch, from replicas: ReplicaManager,
+        of follower: NodeID, brokerEpoch: BrokerEpoch, id: Int, from replicas: ReplicaManager,
         over connection: any FollowerConnection, on eventLoop: any EventLoop,
         onEnd: @escaping (FollowerStream) -> Void
     ) {
         self.follower = follower
         self.brokerEpoch = brokerEpoch
+        self.id = id
         self.replicas = replicas
         self.connection = connection
         self.eventLoop = eventLoop

@@ -12,7 +12,6 @@ final class LeaderContact: Sendable {
         var lostAt: MonotonicTime?
     }
 
-    // Written on the fetcher's event loop, and read on those of all partitions.
     private let state: Mutex<State>
 
     init(now: MonotonicTime) {

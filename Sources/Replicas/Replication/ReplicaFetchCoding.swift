@@ -34,6 +34,7 @@ package enum ReplicaFetchCoding {
             buffer.writeImmutableBuffer(entry)
         }
         if request.servedBytes > 0 { buffer.writeProtobufField(7, varint: request.servedBytes) }
+        if request.streamID > 0 { buffer.writeProtobufField(8, varint: Int64(request.streamID)) }
         return buffer
     }
 
@@ -55,6 +56,7 @@ package enum ReplicaFetchCoding {
                 request.maxBytes = Int(clamping: Int64(bitPattern: bits))
             case (6, .bytes(let entry)): entries.append(entry)
             case (7, .varint(let bits)): request.servedBytes = max(0, Int64(bitPattern: bits))
+            case (8, .varint(let bits)): request.streamID = Int(clamping: bits)
             default: break
             }
         }
@@ -138,19 +140,23 @@ package enum ReplicaFetchCoding {
             head.writeProtobufHead(1, length: entry.readableBytes)
             head.writeImmutableBuffer(entry)
         }
+        head.writeProtobufField(2, varint: 1)
         if size > 0 { head.writeProtobufHead(15, length: size) }
         return [head] + chunks
     }
 
     /// Decodes a message into responses whose batches are slices of it; throws `invalidRequest` if it is malformed.
-    package static func decodeResponses(_ message: ByteBuffer) throws(Failure) -> [FollowerResponse]
+    package static func decodeResponses(_ message: ByteBuffer) throws(Failure)
+        -> ReplicaFetchResponse
     {
         var reader = ProtobufReader(message)
         var responses: [(response: FollowerResponse, size: Int)] = []
         var batches = ByteBuffer()
+        var acceptsParallelStreams = false
         while let (number, value) = reader.nextField() {
             switch (number, value) {
             case (1, .bytes(let entry)): responses.append(try decodeResponse(entry))
+            case (2, .varint(let bits)): acceptsParallelStreams = bits != 0
             case (15, .bytes(let bytes)): batches = bytes
             default: break
             }
@@ -167,7 +173,8 @@ package enum ReplicaFetchCoding {
             result.append(response)
         }
         guard batches.readableBytes == 0 else { throw malformed }
-        return result
+        return ReplicaFetchResponse(
+            partitions: result, acceptsParallelStreams: acceptsParallelStreams)
     }
 
     private static func decodeResponse(

@@ -35,6 +35,15 @@ package struct ReplicaFetchRequest: Sendable {
     var updates: [FollowerUpdate]
     /// The record bytes per second that clients read from the follower.
     var servedBytes: Int64 = 0
+    /// Distinguishes a follower's parallel streams; 0 for a stream with all of its partitions.
+    var streamID = 0
+}
+
+/// One message from a leader.
+package struct ReplicaFetchResponse: Sendable {
+    var partitions: [FollowerResponse]
+    /// False from a 0.9.0 leader, which serves one stream per follower.
+    var acceptsParallelStreams: Bool
 }
 
 /// A follower's connection to one leader broker; used on one event loop.
@@ -50,7 +59,7 @@ package protocol LeaderConnection: AnyObject, Sendable {
 /// An event on a `LeaderConnection`.
 package enum LeaderEvent: Sendable {
     /// `size` must be passed to `LeaderConnection.consumed`.
-    case responses([FollowerResponse], size: Int)
+    case responses(ReplicaFetchResponse, size: Int)
     /// The last event; the next connection starts without state.
     case lost(Failure)
 }

@@ -4,11 +4,12 @@ import NIOCore
 import NodeCore
 import Replication
 
-/// Fetches all partitions that this broker replicates from one leader broker.
+/// Fetches the partitions of one event loop that this broker replicates from one leader broker.
 ///
-/// Each partition has its own fetch: the response goes to the replica's event loop, and after the append the next fetch
-/// carries the new position. The updates of one turn of the fetcher's loop share a message, and idle partitions send
-/// none. Replicas that are being added fetch when the throttle allows, and the leader does not know of them before.
+/// Each partition has its own fetch, which stays open while it has credit. The replica appends a response at once, and
+/// its position is reported when the records are durable. The updates of one turn of the loop share a message, and idle
+/// partitions send none. Replicas that are being added fetch when the throttle allows, and the leader does not know of
+/// them before.
 final class ReplicaFetcher: @unchecked Sendable {
     // Sendable: mutable state is used on `eventLoop` only.
 
@@ -17,7 +18,7 @@ final class ReplicaFetcher: @unchecked Sendable {
         var nodeID: NodeID
         /// Twice the heartbeat interval (`replica.fetch.wait.max.ms`).
         var maxWait = Duration.milliseconds(500)
-        /// The most bytes that the leader sends ahead (`replica.fetch.response.max.bytes`).
+        /// The most bytes that the leader sends ahead to all event loops (`replica.fetch.response.max.bytes`).
         var maxBytes = 10 << 20
         /// The initial reconnect backoff, which is short because followers may learn of an election before the leader.
         var backoff = Duration.milliseconds(5)
@@ -30,11 +31,11 @@ final class ReplicaFetcher: @unchecked Sendable {
 
     private struct PartitionFetchState {
         var replica: Replica
-        /// The position that was last reported to the leader, or is about to be.
+        /// The replica's position, which the next update reports.
         var position: PartitionFollower.Position
         /// The id of the last fetch on this connection; 0 for none.
         var fetchID: UInt64 = 0
-        /// Whether that fetch awaits its response; false during an append, a backoff or throttling.
+        /// Whether that fetch awaits its response; false during a flush without credit, a backoff or throttling.
         var isFetchPending = false
         /// Whether that fetch has stayed open after a response with records.
         var isStreaming = false
@@ -56,7 +57,11 @@ final class ReplicaFetcher: @unchecked Sendable {
     private var options: Options
     private let brokerEpoch: @Sendable () -> BrokerEpoch
     private let logger: Logger
+    /// The index of `eventLoop` among the broker's `streams.count` data event loops.
+    private let shard: Int
+    private let streams: LeaderStreams
     private let connect: ConnectToLeader
+    let contact = LeaderContact(now: SystemClock.now)
     private var address: (host: String, port: Int)?
     private var connectionState = ConnectionState.none
     private var lastConnectionNumber: UInt64 = 0
@@ -69,21 +74,25 @@ final class ReplicaFetcher: @unchecked Sendable {
     private var isSendScheduled = false
     private var heartbeat: RepeatedTask?
     private let throttle: ReplicationThrottle
-    private lazy var throttledFetches = ThrottledFetchScheduler(throttle, on: eventLoop) {
-        [weak self] in
+    private lazy var throttledFetches = ThrottledFetchScheduler(
+        throttle, on: eventLoop, shardCount: streams.count
+    ) { [weak self] in
         self?.fetch($0)
     }
 
     init(
-        leader: NodeID, eventLoop: any EventLoop, options: Options, throttle: ReplicationThrottle,
-        connect: @escaping ConnectToLeader,
+        leader: NodeID, shard: Int, eventLoop: any EventLoop, options: Options,
+        throttle: ReplicationThrottle,
+        streams: LeaderStreams,
         brokerEpoch: @escaping @Sendable () -> BrokerEpoch, logger: Logger
     ) {
         self.leader = leader
         self.eventLoop = eventLoop
         self.options = options
         self.throttle = throttle
-        self.connect = connect
+        self.shard = shard
+        self.streams = streams
+        connect = contact.observing(streams.connector(for: shard))
         self.brokerEpoch = brokerEpoch
         self.logger = logger
     }
@@ -182,7 +191,7 @@ final class ReplicaFetcher: @unchecked Sendable {
     }
 
     private func connectionLost(_ error: Failure) {
-        if lostConnections == 0 {
+        if lostConnections == 0, streams.setFailing(true) {
             logger.warning(
                 "failed to fetch from the leader; retrying",
                 metadata: ["leader": "\(leader)", "error": "\(error)"])
@@ -205,9 +214,6 @@ final class ReplicaFetcher: @unchecked Sendable {
 
     /// A partition's credit; more would only delay the records of other partitions.
     private static let maxCredit = 2 << 20
-
-    /// Larger responses hold the flow control window until they are appended, as do all of an open fetch.
-    private static let windowThresholdBytes = 16 << 10
 
     /// Shorter than any `replica.lag.time.max.ms`.
     private static let minHeartbeatInterval = Duration.milliseconds(50)
@@ -291,7 +297,8 @@ final class ReplicaFetcher: @unchecked Sendable {
         connection.send(
             ReplicaFetchRequest(
                 clusterID: options.clusterID, follower: options.nodeID, brokerEpoch: epoch,
-                maxBytes: options.maxBytes, updates: updates, servedBytes: servedBytes))
+                maxBytes: options.maxBytes / streams.count, updates: updates,
+                servedBytes: servedBytes, streamID: shard + 1))
     }
 
     /// The bytes per second that clients read from this broker, which all replicas count together.
@@ -308,65 +315,71 @@ final class ReplicaFetcher: @unchecked Sendable {
         switch event {
         case .lost(let error):
             connectionLost(error)
-        case .responses(let responses, let size):
-            if lostConnections > 0 {
-                lostConnections = 0
+        case .responses(let response, let size):
+            if lostConnections > 0, streams.setFailing(false) {
                 logger.info("fetching from the leader again", metadata: ["leader": "\(leader)"])
             }
-            dispatch(responses, size: size, from: connection)
+            lostConnections = 0
+            for partition in response.partitions { apply(partition) }
+            connection.consumed(size)
         }
     }
 
-    private func dispatch(
-        _ responses: [FollowerResponse], size: Int, from connection: any LeaderConnection
-    ) {
-        var byShard: [ObjectIdentifier: [FollowerDelivery]] = [:]
-        var releasableBytes = size
-        for response in responses {
-            // P9: only the response to the latest fetch counts; the replica may have moved since an older one.
-            guard let entry = fetchStates[response.id], entry.isFetchPending,
-                entry.fetchID == response.fetchID
-            else { continue }
-            // A high watermark update alone leaves the fetch pending.
-            if !response.content.isEmpty {
-                fetchStates[response.id]?.isFetchPending = response.keepsFetchOpen
-                fetchStates[response.id]?.isStreaming = response.keepsFetchOpen
-            }
-            // P25: later responses to a fetch continue a record of the leader's epoch.
-            var requested = entry.position
-            if entry.isStreaming { requested.lastFetchedEpoch = requested.leaderEpoch }
-            // A newer high watermark may come before records that are still being read.
-            if case .batches(let bytes) = response.content,
-                bytes.readableBytes > 0 || entry.position.offset >= response.highWatermark
-            {
-                throttledFetches.received(
-                    response.id, bytes: bytes.readableBytes, hasMore: response.hasMore,
-                    at: CatchUpProgress(offset: entry.position.offset, end: response.highWatermark))
-            }
-            // Small responses release the window at once, which saves a hop between event loops.
-            let holdsFlowControlWindow =
-                response.keepsFetchOpen || response.content.byteCount > Self.windowThresholdBytes
-            if holdsFlowControlWindow { releasableBytes -= response.content.byteCount }
-            byShard[ObjectIdentifier(entry.replica.shard), default: []].append(
-                FollowerDelivery(
-                    replica: entry.replica, fetchID: response.fetchID, requested: requested,
-                    leaderEpoch: response.leaderEpoch, fetchOffset: response.fetchOffset,
-                    highWatermark: response.highWatermark, logStartOffset: response.logStartOffset,
-                    hasMore: response.hasMore, content: response.content,
-                    holdsFlowControlWindow: holdsFlowControlWindow))
+    private func apply(_ response: FollowerResponse) {
+        let id = response.id
+        // P9: only responses to the latest fetch count; the replica may have moved since an older one.
+        guard var entry = fetchStates[id], entry.isFetchPending, entry.fetchID == response.fetchID
+        else { return }
+        // P25: the core applies a later response to a fetch only after a record of the leader's epoch.
+        var requested = entry.position
+        if entry.isStreaming { requested.lastFetchedEpoch = requested.leaderEpoch }
+        let delivery = FollowerDelivery(
+            requested: requested, leaderEpoch: response.leaderEpoch,
+            fetchOffset: response.fetchOffset, highWatermark: response.highWatermark,
+            logStartOffset: response.logStartOffset, content: response.content)
+        // A high watermark update alone leaves the fetch pending.
+        if !response.content.isEmpty {
+            entry.isFetchPending = response.keepsFetchOpen
+            entry.isStreaming = response.keepsFetchOpen
+            fetchStates[id] = entry
         }
-        connection.consumed(releasableBytes)
-        for deliveries in byShard.values {
-            guard let eventLoop = deliveries.first?.replica.eventLoop else { continue }
-            let batch = FollowerAppendBatch(
-                fetcher: self, connection: connection, deliveries: deliveries)
-            eventLoop.executeInlineOrEnqueue { batch.run() }
+        // A newer high watermark may come before records that are still being read.
+        if case .batches(let bytes) = response.content,
+            bytes.readableBytes > 0 || entry.position.offset >= response.highWatermark
+        {
+            throttledFetches.received(
+                id, bytes: bytes.readableBytes, hasMore: response.hasMore,
+                at: CatchUpProgress(offset: entry.position.offset, end: response.highWatermark))
+        }
+        switch entry.replica.receive(delivery) {
+        case .applied(let position, let isUnsynced):
+            applied(response, to: entry.replica, at: position, isUnsynced: isUnsynced)
+        case .failed, .ignored: failed(id, fetchID: response.fetchID, isFull: false)
+        case .full: failed(id, fetchID: response.fetchID, isFull: true)
+        }
+    }
+
+    private func applied(
+        _ response: FollowerResponse, to replica: Replica, at position: PartitionFollower.Position,
+        isUnsynced: Bool
+    ) {
+        // The append may have ended the replica's role.
+        guard fetchStates[replica.id]?.fetchID == response.fetchID else { return }
+        fetchStates[replica.id]?.position = position
+        fetchStates[replica.id]?.failures = 0
+        // The leader commits only durable records, so the report waits for the flush, unless the leader has more
+        // records already. After an empty response there is nothing to report.
+        if isUnsynced ? response.hasMore : !response.content.isEmpty {
+            report(replica.id, position)
+        }
+        guard isUnsynced else { return }
+        replica.whenFlushedAndLogStartAdvanced { [self] in
+            if let follower = replica.follower { report(replica.id, follower.position) }
         }
     }
 
     /// Backs off after a replica's fetch or append has failed.
-    func failed(_ id: TopicPartition, fetchID: UInt64, isFull: Bool) {
-        eventLoop.preconditionInEventLoop()
+    private func failed(_ id: TopicPartition, fetchID: UInt64, isFull: Bool) {
         // Otherwise the replica has sent a newer fetch meanwhile.
         guard let entry = fetchStates[id], !entry.isFetchPending || entry.fetchID == fetchID else {
             return
@@ -382,19 +395,6 @@ final class ReplicaFetcher: @unchecked Sendable {
         eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(delay.nanoseconds)) {
             guard let entry = self.fetchStates[id], !entry.isFetchPending else { return }
             self.report(id, entry.position)
-        }
-    }
-
-    /// Reports the positions of replicas whose appends are as durable as the leader requires.
-    func appendsCompleted(_ positions: [(TopicPartition, PartitionFollower.Position)]) {
-        eventLoop.preconditionInEventLoop()
-        for (id, position) in positions {
-            guard let entry = fetchStates[id] else { continue }
-            fetchStates[id]?.failures = 0
-            // The leader knows which high watermark it has sent.
-            var known = entry.position
-            known.highWatermark = position.highWatermark
-            if !entry.isFetchPending || known != position { report(id, position) }
         }
     }
 

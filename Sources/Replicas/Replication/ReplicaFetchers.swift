@@ -6,11 +6,18 @@ import NodeCore
 import Replication
 import Synchronization
 
-/// A broker's fetchers, one per leader broker.
+/// A broker's fetchers, one per leader broker and data event loop.
+///
+/// A replica shares its event loop with its fetcher, so records and reports never change threads on a follower.
 final class ReplicaFetchers: Sendable {
+    private struct Key: Hashable {
+        var leader: NodeID
+        var shard: Int
+    }
+
     private struct State {
-        var fetchers: [NodeID: ReplicaFetcher] = [:]
-        var contacts: [NodeID: LeaderContact] = [:]
+        var fetchers: [Key: ReplicaFetcher] = [:]
+        var streams: [NodeID: LeaderStreams] = [:]
         var addresses: [NodeID: Endpoint] = [:]
         var options: ReplicaFetcher.Options
         var isClosed = false
@@ -38,21 +45,32 @@ final class ReplicaFetchers: Sendable {
         self.logger = logger
     }
 
+    private func key(of id: TopicPartition, leader: NodeID) -> Key {
+        Key(leader: leader, shard: id.shardIndex(of: eventLoops.count))
+    }
+
+    private func fetcher(of id: TopicPartition, leader: NodeID) -> ReplicaFetcher? {
+        state.withLock { $0.fetchers[key(of: id, leader: leader)] }
+    }
+
     /// - Parameter isCopying: whether the replica is being added, and so is throttled.
     func follow(
         _ replica: Replica, leader: NodeID, position: PartitionFollower.Position,
         isCopying: Bool = false
     ) {
+        let key = key(of: replica.id, leader: leader)
         let (fetcher, isNew) = state.withLock { state -> (ReplicaFetcher?, Bool) in
             guard !state.isClosed else { return (nil, false) }
-            if let fetcher = state.fetchers[leader] { return (fetcher, false) }
-            let contact = LeaderContact(now: SystemClock.now)
+            if let fetcher = state.fetchers[key] { return (fetcher, false) }
+            let eventLoop = eventLoops[key.shard]
+            let streams =
+                state.streams[leader]
+                ?? LeaderStreams(count: eventLoops.count, eventLoop: eventLoop, connect: connect)
             let fetcher = ReplicaFetcher(
-                leader: leader, eventLoop: eventLoops[state.fetchers.count % eventLoops.count],
-                options: state.options, throttle: throttle, connect: contact.observing(connect),
-                brokerEpoch: brokerEpoch, logger: logger)
-            state.fetchers[leader] = fetcher
-            state.contacts[leader] = contact
+                leader: leader, shard: key.shard, eventLoop: eventLoop, options: state.options,
+                throttle: throttle, streams: streams, brokerEpoch: brokerEpoch, logger: logger)
+            state.fetchers[key] = fetcher
+            state.streams[leader] = streams
             return (fetcher, true)
         }
         guard let fetcher else { return }
@@ -66,35 +84,35 @@ final class ReplicaFetchers: Sendable {
     }
 
     func unfollow(_ id: TopicPartition, leader: NodeID, leaderEpoch: LeaderEpoch) {
-        guard let fetcher = state.withLock({ $0.fetchers[leader] }) else { return }
+        guard let fetcher = fetcher(of: id, leader: leader) else { return }
         fetcher.eventLoop.executeInlineOrEnqueue { fetcher.unfollow(id, leaderEpoch: leaderEpoch) }
     }
 
     /// Starts or stops throttling a replica.
     func update(_ id: TopicPartition, leader: NodeID, isCopying: Bool) {
-        guard let fetcher = state.withLock({ $0.fetchers[leader] }) else { return }
+        guard let fetcher = fetcher(of: id, leader: leader) else { return }
         fetcher.eventLoop.executeInlineOrEnqueue { fetcher.update(id, isCopying: isCopying) }
     }
 
     func reportPosition(
         _ id: TopicPartition, leader: NodeID, to position: PartitionFollower.Position
     ) {
-        guard let fetcher = state.withLock({ $0.fetchers[leader] }) else { return }
+        guard let fetcher = fetcher(of: id, leader: leader) else { return }
         fetcher.eventLoop.executeInlineOrEnqueue { fetcher.reportPosition(id, to: position) }
     }
 
-    /// Returns how long this broker has been disconnected from `leader`; zero while it is connected.
-    func timeDisconnected(of leader: NodeID, now: MonotonicTime) -> Duration {
-        state.withLock { $0.contacts[leader] }?.timeDisconnected(now: now) ?? .zero
+    /// Returns how long the partition's fetcher has been disconnected from `leader`; zero while it is connected.
+    func timeDisconnected(_ id: TopicPartition, leader: NodeID, now: MonotonicTime) -> Duration {
+        fetcher(of: id, leader: leader)?.contact.timeDisconnected(now: now) ?? .zero
     }
 
     func update(addresses: [NodeID: Endpoint]) {
-        let fetchers = state.withLock { state -> [NodeID: ReplicaFetcher] in
+        let fetchers = state.withLock { state -> [Key: ReplicaFetcher] in
             state.addresses = addresses
             return state.fetchers
         }
-        for (leader, fetcher) in fetchers {
-            guard let address = addresses[leader] else { continue }
+        for (key, fetcher) in fetchers {
+            guard let address = addresses[key.leader] else { continue }
             fetcher.eventLoop.executeInlineOrEnqueue {
                 fetcher.setAddress(host: address.host, port: address.port)
             }

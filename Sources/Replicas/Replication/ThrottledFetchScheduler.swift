@@ -5,7 +5,7 @@ import NIOCore
 ///
 /// Confined to the fetcher's event loop.
 final class ThrottledFetchScheduler {
-    private var slots = CatchUpSlots()
+    private var slots: CatchUpSlots
     private let throttle: ReplicationThrottle
     private let eventLoop: any EventLoop
     private let fetch: (TopicPartition) -> Void
@@ -22,9 +22,10 @@ final class ThrottledFetchScheduler {
 
     /// - Parameter fetch: called when a replica may fetch.
     init(
-        _ throttle: ReplicationThrottle, on eventLoop: any EventLoop,
+        _ throttle: ReplicationThrottle, on eventLoop: any EventLoop, shardCount: Int,
         fetch: @escaping (TopicPartition) -> Void
     ) {
+        slots = CatchUpSlots(shardCount: shardCount)
         self.throttle = throttle
         self.eventLoop = eventLoop
         self.fetch = fetch

@@ -19,15 +19,16 @@ struct ReplicaFetchCodingTests {
             ReplicaFetchRequest(
                 clusterID: "cluster", follower: 7, brokerEpoch: 55, maxBytes: 1 << 20,
                 updates: [
-                    FollowerUpdate(id: id, position: position, fetchID: 1 << 40),
+                    FollowerUpdate(id: id, position: position, fetchID: 1 << 40, credit: 9),
                     FollowerUpdate(leaving: id),
-                ], servedBytes: 1 << 33))
+                ], servedBytes: 1 << 33, streamID: 2))
         let wire = try WireReplicaFetchRequest(serializedBytes: Array(bytes.readableBytesView))
         #expect(wire.clusterID == "cluster")
         #expect(wire.replicaID == 7)
         #expect(wire.brokerEpoch == 55)
         #expect(wire.maxBytes == 1 << 20)
         #expect(wire.servedBytes == 1 << 33)
+        #expect(wire.streamID == 2 && wire.partitions.map(\.creditBytes) == [9, 0])
         let partition = try #require(wire.partitions.first)
         #expect(Array(partition.topicID) == id.topic.bytes)
         #expect(partition.partition == 3)
@@ -43,6 +44,7 @@ struct ReplicaFetchCodingTests {
         let request = try ReplicaFetchCoding.decodeRequest(bytes)
         #expect(request.clusterID == "cluster" && request.follower == 7)
         #expect(request.servedBytes == 1 << 33)
+        #expect(request.streamID == 2 && request.updates.map(\.credit) == [9, 0])
         #expect(request.updates.map(\.id) == [id, id])
         #expect(request.updates.first?.position == position)
         #expect(request.updates.map(\.fetchID) == [1 << 40, 0])
@@ -56,7 +58,7 @@ struct ReplicaFetchCodingTests {
         let message = try #require(ReplicaFetchCoding.encode([response]).first)
         let wire = try WireReplicaFetchResponse(serializedBytes: Array(message.readableBytesView))
         #expect(wire.partitions[0].error == "OFFSET_OUT_OF_RANGE" && wire.partitions[0].isPurged)
-        let content = try ReplicaFetchCoding.decodeResponses(message).first?.content
+        let content = try ReplicaFetchCoding.decodeResponses(message).partitions.first?.content
         if case .purged? = content { return }
         Issue.record("decoded as \(String(describing: content))")
     }
@@ -67,7 +69,7 @@ struct ReplicaFetchCodingTests {
         {
             FollowerResponse(
                 id: id, leaderEpoch: 5, fetchOffset: 20, highWatermark: 30, logStartOffset: 1,
-                hasMore: true, content: content, fetchID: 7)
+                hasMore: true, content: content, fetchID: 7, keepsFetchOpen: true)
         }
         let pieces = ReplicaFetchCoding.encode([
             response(id, .batches(ByteBuffer(string: "abc"))),
@@ -80,10 +82,11 @@ struct ReplicaFetchCodingTests {
         let wire = try WireReplicaFetchResponse(serializedBytes: Array(message.readableBytesView))
         #expect([UInt8](wire.recordBatches) == Array("abcdefg".utf8))
         #expect(wire.partitions.map(\.size) == [3, 0, 0, 4])
+        #expect(wire.acceptsParallelStreams && wire.partitions[0].keepsFetchOpen)
         #expect(wire.partitions[1].divergingEpoch == 3)
         #expect(wire.partitions[2].error == "FENCED_LEADER_EPOCH")
 
-        let responses = try ReplicaFetchCoding.decodeResponses(message)
+        let responses = try ReplicaFetchCoding.decodeResponses(message).partitions
         #expect(responses.map(\.id) == [id, other, other, other])
         #expect(responses.allSatisfy { $0.hasMore && $0.fetchOffset == 20 && $0.fetchID == 7 })
         guard case .batches(let bytes) = responses[3].content else {

@@ -34,28 +34,33 @@ import Testing
         }
 
         func message(
-            _ updates: [FollowerUpdate], clusterID: String = "test", brokerEpoch: BrokerEpoch = 2000
+            _ updates: [FollowerUpdate], clusterID: String = "test",
+            brokerEpoch: BrokerEpoch = 2000, streamID: Int = 0
         ) -> ByteBuffer {
             ReplicaFetchCoding.encode(
                 ReplicaFetchRequest(
                     clusterID: clusterID, follower: 2, brokerEpoch: brokerEpoch, maxBytes: 1 << 20,
-                    updates: updates))
+                    updates: updates, streamID: streamID))
         }
 
         /// Opens a stream.
         func follow(_ updates: FollowerUpdate...) -> Stream { follow(updates) }
 
         func follow(
-            _ updates: [FollowerUpdate], clusterID: String = "test", brokerEpoch: BrokerEpoch = 2000
+            _ updates: [FollowerUpdate], clusterID: String = "test",
+            brokerEpoch: BrokerEpoch = 2000, streamID: Int = 0
         ) -> Stream {
             let received = Stream.Received()
             let stream = client.serverStream(
                 ReplicaFetchHandler.followPath,
-                [message(updates, clusterID: clusterID, brokerEpoch: brokerEpoch)],
+                [
+                    message(
+                        updates, clusterID: clusterID, brokerEpoch: brokerEpoch, streamID: streamID)
+                ],
                 isBidirectional: true,
                 onMessage: { message in
                     do throws(Failure) {
-                        let responses = try ReplicaFetchCoding.decodeResponses(message)
+                        let responses = try ReplicaFetchCoding.decodeResponses(message).partitions
                         received.responses.withLock { $0 += responses }
                     } catch {
                         Issue.record(error)
@@ -257,6 +262,26 @@ import Testing
             try await cluster.eventually("the new stream gets a response") { new.records == [1] }
             #expect(old.records.isEmpty)
             new.stream.cancel()
+        }
+    }
+
+    @Test func aStreamEndsOnlyThoseThatMayHaveItsPartitions() async throws {
+        try await withFollower { cluster, follower in
+            let first = follower.follow(
+                [follower.update(1, highWatermark: 1, fetchID: 1)], streamID: 1)
+            try await cluster.eventually("it waits") { try await isWaiting(cluster) }
+            let second = follower.follow([], streamID: 2)
+            let third = follower.follow([], streamID: 2)
+            try await cluster.eventually("the same id replaces a stream") { second.hasEnded }
+            _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
+            try await cluster.eventually("the parallel one is served") { first.records == [1] }
+            let only = follower.follow([])
+            try await cluster.eventually("id 0 replaces all") { first.hasEnded && third.hasEnded }
+            let parallel = follower.follow([], streamID: 1)
+            try await cluster.eventually("any id replaces id 0") { only.hasEnded }
+            let restarted = follower.follow([], brokerEpoch: 2001, streamID: 2)
+            try await cluster.eventually("a new incarnation replaces all") { parallel.hasEnded }
+            restarted.stream.cancel()
         }
     }
 
