@@ -10,7 +10,7 @@ struct FollowerUpdate: Sendable {
     var fetchID: UInt64 = 0
     /// Whether the follower has stopped fetching this partition from this leader.
     var isLeaving = false
-    /// The bytes that the leader may send beyond the reported position; 0 for a single response. See `FollowerCursor`.
+    /// The bytes that the leader may send beyond the reported position; 0 for a single response (`FollowerCursor`).
     var credit = 0
 }
 
