@@ -23,14 +23,18 @@ extension ServiceCall {
         _ indices: Range<Int>, _ begin: (Int, ServiceCall<Part>) -> Void
     ) where Response == [Result<Part, Failure>] {
         let collector = ResultCollector<Part>(count: indices.count, for: self)
-        let parts = (0..<indices.count).map { slot in
-            ServiceCall<Part>(
-                from: caller, on: eventLoop, deadline: deadline, mayBeForwarded: mayBeForwarded,
-                trace: trace
-            ) { collector.record($0, at: slot) }
+        // Plain loops: this code is not specialized, so `map` and `zip` would look up type metadata for each part.
+        var parts: [ServiceCall<Part>] = []
+        parts.reserveCapacity(indices.count)
+        for slot in 0..<indices.count {
+            parts.append(
+                ServiceCall<Part>(
+                    from: caller, on: eventLoop, deadline: deadline,
+                    mayBeForwarded: mayBeForwarded, trace: trace
+                ) { collector.record($0, at: slot) })
         }
-        whenCancelled { for part in parts { part.cancel() } }
-        for (index, part) in zip(indices, parts) { begin(index, part) }
+        whenCancelled { [parts] in for part in parts { part.cancel() } }
+        for slot in 0..<indices.count { begin(indices.lowerBound + slot, parts[slot]) }
     }
 }
 
@@ -89,12 +93,13 @@ private final class Batches<Part: Sendable>: @unchecked Sendable {
 /// Collects the results of a call's parts; used only on the caller's event loop.
 package final class ResultCollector<Response: Sendable> {
     private let call: ServiceCall<[Result<Response, Failure>]>
-    private var responses: [Result<Response, Failure>?]
+    /// A pending part has a placeholder, so that the complete array is the response and needs no conversion.
+    private var responses: [Result<Response, Failure>]
     private var pendingCount: Int
 
     package init(count: Int, for call: ServiceCall<[Result<Response, Failure>]>) {
         self.call = call
-        responses = Array(repeating: nil, count: count)
+        responses = Array(repeating: .failure(Failure(.requestTimedOut, "")), count: count)
         pendingCount = count
         if count == 0 { call.succeed([]) }
     }
@@ -102,6 +107,6 @@ package final class ResultCollector<Response: Sendable> {
     package func record(_ response: Result<Response, Failure>, at index: Int) {
         responses[index] = response
         pendingCount -= 1
-        if pendingCount == 0 { call.succeed(responses.compactMap(\.self)) }
+        if pendingCount == 0 { call.succeed(responses) }
     }
 }
