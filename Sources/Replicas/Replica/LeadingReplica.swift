@@ -8,7 +8,7 @@ package import Replication
 package final class LeadingReplica: @unchecked Sendable {
     // Sendable: used on the replica's event loop only.
 
-    typealias WriteQueue = ReferenceWritableKeyPath<LeadingReplica, Deque<PendingWrite>>
+    enum WriteQueue { case awaitingReplicas, awaitingDisk }
 
     package private(set) var core: PartitionLeader
 
@@ -60,9 +60,14 @@ package final class LeadingReplica: @unchecked Sendable {
 
     /// Queues `write` in offset order until it is replicated or durable.
     func wait(_ write: PendingWrite, in queue: WriteQueue) {
-        // A duplicate batch may end at any earlier offset.
-        let index = self[keyPath: queue].lastIndex { $0.end <= write.end }.map { $0 + 1 } ?? 0
-        self[keyPath: queue].insert(write, at: index)
+        func insert(into writes: inout Deque<PendingWrite>) {
+            // A duplicate batch may end at any earlier offset.
+            writes.insert(write, at: writes.lastIndex { $0.end <= write.end }.map { $0 + 1 } ?? 0)
+        }
+        switch queue {
+        case .awaitingReplicas: insert(into: &awaitingReplicas)
+        case .awaitingDisk: insert(into: &awaitingDisk)
+        }
         earliestWriteDeadline = min(earliestWriteDeadline, write.deadline)
     }
 

@@ -141,7 +141,7 @@ extension Replica {
             if write.end <= leading.core.matchOffset {
                 write.completion(.success(write.outcome))
             } else {
-                wait(write, in: \.awaitingDisk)
+                wait(write, in: .awaitingDisk)
             }
         case .all:
             // P15: acks=all is acknowledged only below the high watermark.
@@ -149,7 +149,7 @@ extension Replica {
                 write.completion(.success(write.outcome))
             } else {
                 leading.recordPendingWrite(to: write.end, now: shard.now)
-                wait(write, in: \.awaitingReplicas)
+                wait(write, in: .awaitingReplicas)
             }
         }
         // Last, so that an immediate acknowledgement is not delayed.
