@@ -16,6 +16,14 @@ extension PartitionLeader {
         return awaited
     }
 
+    /// The maximal ISR in any order, without building a set in the usual case that it equals the ISR.
+    var maximalISRMembers: [NodeID] {
+        let isSettled =
+            inFlightProposal == nil && possibleISRMembers.isEmpty
+            && assignment.eligibleLeaderReplicas.isEmpty
+        return isSettled ? assignment.isr : Array(maximalISR)
+    }
+
     /// Handles the outcome of a `propose` effect.
     package mutating func proposalCompleted(
         attempt: UInt64, _ outcome: ISRProposalOutcome, now: MonotonicTime
@@ -126,12 +134,20 @@ extension PartitionLeader {
 
     /// Returns the desired ISR; `nil` if it equals the current one and no earlier attempt is unsettled.
     private func desiredISR(now: MonotonicTime) -> [ISRProposal.Member]? {
-        var desired = assignment.replicas.sorted().filter { replica in
+        func isEligible(_ replica: NodeID) -> Bool {
             replica == id
                 || !assignment.offlineReplicas.contains(replica)
                     && (assignment.isr.contains(replica)
                         ? !isLagging(replica, now: now) : mayJoin(replica, now: now))
         }
+        // This runs for every fetch, so the usual case of a complete, healthy ISR allocates nothing.
+        if possibleISRMembers.isEmpty, waitingWrites.overdueEnd == nil,
+            assignment.isr.count == assignment.replicas.count,
+            assignment.replicas.allSatisfy({ assignment.isr.contains($0) && isEligible($0) })
+        {
+            return nil
+        }
+        var desired = assignment.replicas.sorted().filter(isEligible)
         if desired.contains(where: isDelayingWrites) {
             let responsive = desired.filter { !isDelayingWrites($0) }
             if responsive.count >= effectiveMinISR { desired = responsive }

@@ -14,13 +14,19 @@ extension PartitionLeader {
         let size = assignment.isr.count
         let removableCount = min(size - effectiveMinISR, (size - 1) / 2)
         guard removableCount > 0 else { return nil }
-        var ends: [Offset] = []
-        for member in assignment.isr where member != id {
-            // A follower that has not fetched in this epoch may have none of its records.
-            ends.append(followers[member]?.matchOffset ?? Offset(-1))
+        // This runs several times for each write, so the offsets are sorted on the stack.
+        return withUnsafeTemporaryAllocation(of: Offset.self, capacity: size) { ends in
+            var count = 0
+            for member in assignment.isr where member != id {
+                // A follower that has not fetched in this epoch may have none of its records.
+                ends.initializeElement(at: count, to: followers[member]?.matchOffset ?? Offset(-1))
+                count += 1
+            }
+            guard removableCount < count else { return nil }
+            var initialized = UnsafeMutableBufferPointer(rebasing: ends[..<count])
+            initialized.sort()
+            return min(matchOffset, initialized[removableCount])
         }
-        ends.sort()
-        return ends.indices.contains(removableCount) ? min(matchOffset, ends[removableCount]) : nil
     }
 
     /// Whether this ISR member is among the few that have delayed a write for too long.

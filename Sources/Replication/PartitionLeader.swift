@@ -344,7 +344,7 @@ package struct PartitionLeader: Sendable {
         // never decreases. So every replica that can be elected cleanly has all committed
         // records (P1, P2, P3).
         var committed = matchOffset
-        for member in maximalISR where member != id && !breaks(.commitAlone) {
+        for member in maximalISRMembers where member != id && !breaks(.commitAlone) {
             // A follower that has not fetched in this epoch may have none of its records.
             guard let end = followers[member]?.matchOffset else { return [] }
             committed = min(committed, end)
@@ -372,6 +372,8 @@ package struct PartitionLeader: Sendable {
         invariant(
             Set(assignment.isr + assignment.eligibleLeaderReplicas).isSubset(of: maximalISR),
             "\(assignment) is not contained in \(maximalISR)")
+        invariant(
+            Set(maximalISRMembers) == maximalISR, "\(maximalISRMembers) is not \(maximalISR)")
         invariant(
             followers.count == assignment.replicas.count - 1 && followers[id] == nil,
             "followers of \(assignment)")
