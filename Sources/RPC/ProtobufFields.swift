@@ -1,5 +1,7 @@
 package import NIOCore
 
+private let maxVarintBytes = 10
+
 /// Reads protobuf fields one after another without copying their bytes.
 ///
 /// Source: protobuf's encoding guide. Groups count as malformed.
@@ -48,13 +50,14 @@ package struct ProtobufReader {
 
     private mutating func readVarint() -> UInt64? {
         var value: UInt64 = 0
-        var shift: UInt64 = 0
-        while shift < 64, let byte = buffer.readInteger(as: UInt8.self) {
-            value |= UInt64(byte & 0x7f) << shift
-            if byte < 0x80 { return value }
-            shift += 7
+        let length = buffer.readWithUnsafeReadableBytes { bytes in
+            for index in 0..<min(bytes.count, maxVarintBytes) {
+                value |= UInt64(bytes[index] & 0x7f) << (7 * index)
+                if bytes[index] < 0x80 { return index + 1 }
+            }
+            return 0
         }
-        return nil
+        return length > 0 ? value : nil
     }
 }
 
@@ -73,11 +76,14 @@ extension ByteBuffer {
 
     /// Appends a protobuf varint of one to ten bytes.
     private mutating func writeProtobufVarint(_ value: UInt64) {
-        var rest = value
-        while rest >= 0x80 {
-            writeInteger(UInt8(truncatingIfNeeded: rest) | 0x80)
-            rest >>= 7
+        // Seven bits per byte. Asking for more than that could make a buffer of the exact size grow.
+        let length = (UInt64.bitWidth - (value | 1).leadingZeroBitCount + 6) / 7
+        writeWithUnsafeMutableBytes(minimumWritableBytes: length) { bytes in
+            for index in 0..<length {
+                bytes[index] = UInt8(truncatingIfNeeded: value >> (7 * index)) | 0x80
+            }
+            bytes[length - 1] &= 0x7f
+            return length
         }
-        writeInteger(UInt8(truncatingIfNeeded: rest))
     }
 }
