@@ -63,6 +63,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     /// The channel has requested a read, which is deferred.
     private var isReadDeferred = false
     private var isAdmissionRetryScheduled = false
+    private var isFlushScheduled = false
     /// The next request waits for a quota, and reading is paused (KIP-219).
     private var isThrottled = false
     private var openedFetchSession: KafkaFetchSession?
@@ -236,7 +237,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         }
         isAdvancing = false
         if hasWritten {
-            context?.flush()
+            flushResponses()
             // With less in its account, the connection may be within its fair share again.
             if frameDecoder.isAwaitingAdmission { eventLoop.execute { self.retryAdmission() } }
         }
@@ -245,6 +246,22 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
             end()
         }
         resumeReading()
+    }
+
+    /// Flushes at once, or at the end of this event loop tick if pipelined requests are still open.
+    ///
+    /// One sync or follower fetch often completes several of them, whose responses then share one system call.
+    private func flushResponses() {
+        guard startedCount > 0, exchanges.first?.isPipelined == true else {
+            context?.flush()
+            return
+        }
+        guard !isFlushScheduled else { return }
+        isFlushScheduled = true
+        eventLoop.execute {
+            self.isFlushScheduled = false
+            self.context?.flush()
+        }
     }
 
     private func waitsForQuota(_ exchange: KafkaExchange) -> Bool {

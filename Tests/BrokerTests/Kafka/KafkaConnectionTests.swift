@@ -117,6 +117,17 @@ import Testing
         #expect(heldBytes == 0)
     }
 
+    @Test func responsesOfOneTickAreFlushedTogetherWhileProduceRequestsAreOpen() throws {
+        try produce(1, 2, 3)
+        started.produces[0].respond(.init())
+        started.produces[1].respond(.init())
+        #expect(try respondedIDs() == [])
+        channel.embeddedEventLoop.run()
+        #expect(try respondedIDs() == [1, 2])
+        started.produces[2].respond(.init())
+        #expect(try respondedIDs() == [3], "the last response does not wait")
+    }
+
     @Test func onlyProduceRequestsArePipelined() throws {
         try produce(1)
         try sendHeartbeats(2, 3)
@@ -128,6 +139,7 @@ import Testing
         #expect(started.heartbeats.count == 2 && started.produces.count == 1)
         started.heartbeats[1].respond(.init())
         #expect(started.produces.count == 3)
+        channel.embeddedEventLoop.run()
         #expect(try respondedIDs() == [1, 2, 3])
     }
 
