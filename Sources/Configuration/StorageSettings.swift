@@ -137,6 +137,12 @@ package class StorageSettings: ReplicationSettings, @unchecked Sendable {
         topic: "flush.messages", node: "log.flush.interval.messages", .integer(1...Int64.max),
         default: Int64.max,
         documentation: "The maximum number of unflushed records with flush.policy=interval.")
+    package let tailCacheMaxBytes = Setting(
+        "log.tail.cache.max.bytes", .bytes(0...1 << 40), default: 256 << 20,
+        documentation:
+            "The memory limit for recently appended record batches, from which a leader serves "
+            + "consumers and followers that keep up. Each replica gets an equal share, at most "
+            + "1 MiB. 0 disables the cache.")
 
     // MARK: Compaction
 

@@ -31,9 +31,12 @@ extension Log {
             index == batches.writerIndex,
             "headers of \(index - batches.readerIndex) bytes for \(batches.readableBytes)")
         let range = try append(batches, headers)
-        tailCache.append(batches, offsets: range)
+        tailCache.append(batches, offsets: range, config: config)
         return range
     }
+
+    /// Shrinks the cache of recent batches to this log's share, which falls as more logs are opened.
+    package func trimTailCache() { tailCache.trim(to: config) }
 
     /// Validates and appends batches fetched from the leader, and returns their offsets.
     ///

@@ -38,7 +38,7 @@ package final class Log {
     private var epochFileValidEnd = Offset(-1)
     /// The next flush writes the epoch file unless it already has this version.
     private var requestedEpochsVersion: UInt64 = 0
-    var tailCache: RecentBatches
+    var tailCache = RecentBatches()
     var producers: LogProducers
 
     /// The offset of the first readable record.
@@ -88,7 +88,6 @@ package final class Log {
             path: recovery.directory, fileSystem: recovery.fileSystem, isDurable: isDurable)
         // Have the first flush sync the folder and its contents.
         if !isDurable { directoryChanges.made = 1 }
-        tailCache = RecentBatches(maxBytes: recovery.config.tailCacheBytes)
         logStartOffset = recovery.logStartOffset
         logEndOffset = recovery.logEndOffset
         durableOffset = recovery.logEndOffset

@@ -12,6 +12,8 @@ package struct LogConfig: Sendable, Hashable {
     package var indexIntervalBytes = NodeConfiguration.defaults.indexIntervalBytes
     /// The maximum size of the in-memory cache of recent batches; less when many logs are open.
     package var tailCacheBytes = 1 << 20
+    /// The memory that the caches of all open logs share equally (`log.tail.cache.max.bytes`).
+    package var sharedTailCacheBytes = NodeConfiguration.defaults.tailCacheMaxBytes
     /// Whether to track idempotent producers.
     package var tracksProducers = true
 

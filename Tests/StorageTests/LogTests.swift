@@ -1,8 +1,9 @@
 import Essentials
 import NIOCore
 import Records
-import Storage
 import Testing
+
+@testable import Storage
 
 @Test func recordsAreReadBackAfterEveryAppendAndAfterReopening() throws {
     let directory = try TemporaryDirectory()
@@ -118,6 +119,26 @@ import Testing
         #expect(expected <= Offset(below) || read.readableBytes == 0)
         #expect(read.readableBytes > 0 || below - from < 2)
     }
+}
+
+@Test func theMemoryTailKeepsToItsShareOfTheLimit() throws {
+    let directory = try TemporaryDirectory()
+    let (log, _) = try Log.open(at: directory.path, afterCleanShutdown: false)
+    func isCached(_ offset: Offset) -> Bool {
+        log.tailCache.read(from: offset, below: .max, maxBytes: 1) != nil
+    }
+    log.config.sharedTailCacheBytes = 1 << 40
+    try log.append(size: 100)
+    log.trimTailCache()
+    #expect(isCached(0))
+
+    log.config.sharedTailCacheBytes = 50
+    log.trimTailCache()
+    #expect(!isCached(0), "an idle log gives up memory too")
+    let end = log.logEndOffset
+    try log.append(size: 100)
+    #expect(!isCached(end))
+    #expect(try log.isWhole())
 }
 
 @Test func followersAcceptOnlyContiguousBatches() throws {

@@ -78,6 +78,8 @@ package final class ReplicaShard: @unchecked Sendable {
     /// Deferred replicas are checked once in this many ticks; a deadline within `deferralHorizon` is never deferred.
     private static let ticksPerDeferral = 25
     private static let deferralHorizon = Duration.seconds(1)
+    /// Idle logs return memory above their share of `log.tail.cache.max.bytes` once in this many ticks.
+    private static let ticksPerCacheTrim = 250
 
     /// - Parameter measuredTopics: the topics that have metrics of their own; shared by all shards.
     init(
@@ -103,6 +105,9 @@ package final class ReplicaShard: @unchecked Sendable {
             waitingFetches.expire(now: now)
             ticks += 1
             if ticks % Self.ticksPerDeferral == 0 { endDeferrals() }
+            if ticks % Self.ticksPerCacheTrim == 0 {
+                for replica in replicas.values { replica.log?.trimTailCache() }
+            }
             guard !nearDeadlineReplicas.isEmpty else { return }
             let replicas = nearDeadlineReplicas
             nearDeadlineReplicas = []

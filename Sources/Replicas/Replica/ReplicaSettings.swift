@@ -48,7 +48,7 @@ package struct ReplicaSettings: Equatable, Sendable {
             log.segmentBytes = topic.segmentBytes
             log.maxIndexBytes = max(log.maxIndexBytes, 1_024)
         }
-        // With other flush policies few appends are synced, and no write waits for a sync.
+        log.sharedTailCacheBytes = node.tailCacheMaxBytes
         self.log = log
         minInSyncReplicas = image.minInSyncReplicas(
             topic: name, replicas: state.originalReplicas.count)
@@ -90,6 +90,7 @@ package struct ReplicaSettings: Equatable, Sendable {
         config.segmentAge = log.segmentAge
         config.maxIndexBytes = log.maxIndexBytes
         config.indexIntervalBytes = log.indexIntervalBytes
+        config.sharedTailCacheBytes = log.sharedTailCacheBytes
     }
 }
 

@@ -12,29 +12,28 @@ struct RecentBatches {
         var bytes: ByteBuffer
     }
 
-    private let maxBytes: Int
     private let share = CacheBudgetShare()
     private var entries: [Entry] = []
     /// The index of the first live entry; earlier ones are removed in bulk.
     private var first = 0
     private var byteCount = 0
 
-    init(maxBytes: Int) {
-        self.maxBytes = maxBytes
-    }
-
-    mutating func append(_ bytes: ByteBuffer, offsets: Range<Offset>) {
-        let maxBytes = min(maxBytes, share.bytes)
-        guard bytes.readableBytes <= maxBytes else { return removeAll() }
+    mutating func append(_ bytes: ByteBuffer, offsets: Range<Offset>, config: LogConfig) {
         entries.append(
             Entry(baseOffset: offsets.lowerBound, nextOffset: offsets.upperBound, bytes: bytes))
         byteCount += bytes.readableBytes
+        trim(to: config)
+    }
+
+    /// Evicts the oldest batches that exceed this log's limit or its share of the memory.
+    mutating func trim(to config: LogConfig) {
+        let maxBytes = min(config.tailCacheBytes, share.bytes(of: config.sharedTailCacheBytes))
         while byteCount > maxBytes {
             byteCount -= entries[first].bytes.readableBytes
             entries[first].bytes = ByteBuffer()
             first += 1
         }
-        if first > 32, first * 2 > entries.count {
+        if first == entries.count || first > 32 && first * 2 > entries.count {
             entries.removeFirst(first)
             first = 0
         }
@@ -117,7 +116,6 @@ struct RecentBatches {
 
 /// One log's share of the process-wide budget for cached batches.
 private final class CacheBudgetShare: Sendable {
-    private static let totalBytes = 256 << 20
     private static let count = Atomic<Int>(0)
 
     init() {
@@ -128,6 +126,6 @@ private final class CacheBudgetShare: Sendable {
         Self.count.subtract(1, ordering: .relaxed)
     }
 
-    /// Shrinks as more logs open; existing logs adjust at their next append.
-    var bytes: Int { Self.totalBytes / max(1, Self.count.load(ordering: .relaxed)) }
+    /// Shrinks as more logs open; existing logs adjust at their next append or `Log.trimTailCache`.
+    func bytes(of total: Int) -> Int { total / max(1, Self.count.load(ordering: .relaxed)) }
 }

@@ -108,6 +108,17 @@ struct ReplicaSettingsTests {
         #expect(settings().retention == nil)
     }
 
+    @Test func logsTakeTheBrokersTailCacheLimit() {
+        var node = NodeConfiguration()
+        node.tailCacheMaxBytes = 12_345
+        var config = LogConfig()
+        ReplicaSettings(
+            image: MetadataImage(), topic: "t",
+            state: PartitionState(replicas: [1], isr: [1], leader: 1), node: node
+        ).apply(to: &config)
+        #expect(config.sharedTailCacheBytes == 12_345)
+    }
+
     @Test func tinyDefaultSegmentsDoNotApplyToInternalTopics() {
         var image = MetadataImage()
         image.configs[.clusterDefault] = [
