@@ -243,6 +243,12 @@ let package = Package(
         tests("HTTP2Tests", ["Essentials", "HTTP2", nioCore, nioEmbedded]),
         tests("IdentityTests", ["Access", "Essentials", "Identity"]),
         tests(
+            "JournalTests",
+            [
+                "Essentials", "Journal", "Records", "SimulationSupport", "Storage", "TestSupport",
+                nioCore,
+            ]),
+        tests(
             "KafkaWireTests", ["Essentials", "KafkaWire", nioCore],
             exclude: ["CrossCheck", "Fixtures"]),
         tests("MetadataTests", ["Configuration", "Essentials", "Metadata", hashTrees]),
