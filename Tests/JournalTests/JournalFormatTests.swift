@@ -103,7 +103,8 @@ private let block = JournalHeader.blockBytes
     }
 
     @Test func aFrameOfAnotherJournalIsRejected() {
-        #expect(decode(JournalFrame.encode(entries, at: 17 * block, salt: 8).bytes, of: header) == nil)
+        #expect(
+            decode(JournalFrame.encode(entries, at: 17 * block, salt: 8).bytes, of: header) == nil)
     }
 }
 

@@ -132,7 +132,8 @@ private final class JournalRun {
     private func step() throws {
         let name = Self.names[random(0..<Self.names.count)]
         let (opened, log) = (try #require(opened), try #require(logs[name]))
-        let offset = log.logStartOffset + Int64(random(0..<Int(log.logEndOffset - log.logStartOffset) + 1))
+        let offset =
+            log.logStartOffset + Int64(random(0..<Int(log.logEndOffset - log.logStartOffset) + 1))
         switch random(0..<100) {
         case 0..<8: try append(to: name)
         case 8..<11:
@@ -140,7 +141,9 @@ private final class JournalRun {
         case 11:
             // Often at the base offset of a segment that the journal has appends for.
             let start = random(0..<2) == 0 ? log.logStartOffset : log.logEndOffset + 3
-            try remove(from: name, where: { _ in true }) { try log.truncateFully(andStartAt: start) }
+            try remove(from: name, where: { _ in true }) {
+                try log.truncateFully(andStartAt: start)
+            }
         case 12..<14:
             try remove(from: name, where: { _ in true }) { _ = try opened.directory.deleteLog(log) }
             try create(name, in: opened)

@@ -25,7 +25,7 @@ final class JournaledDirectory {
     ) throws {
         let directory = try LogDirectory.open(path, fileSystem: disk)
         try directory.reconcileCheckpoints()
-        let flusher = LogFlusher(volume: usesVolume ? try disk.volume(of: path) : nil)
+        let flusher = LogFlusher(volume: usesVolume ? try disk.volume(of: path) : nil, threads: 4)
         do {
             (journal, replay) = try Journal.open(
                 in: directory, maxBytes: capacity, flusher: flusher)
@@ -124,15 +124,6 @@ final class PendingFlush: Sendable {
     }
 }
 
-/// Blocks until `condition` holds; fails after a minute.
-func waitUntil(
-    sourceLocation: SourceLocation = #_sourceLocation, _ condition: () -> Bool
-) throws {
-    let limit = ContinuousClock.now + .seconds(60)
-    while !condition(), ContinuousClock.now < limit { usleep(500) }
-    try #require(condition(), sourceLocation: sourceLocation)
-}
-
 /// A directory on the local disk, removed afterwards.
 final class TemporaryDirectory {
     let path = "/tmp/millrace-journal-\(getpid())-\(UInt64.random(in: .min ... .max))"
@@ -169,7 +160,6 @@ extension SimulatedDisk {
 }
 
 extension FaultyDisk.Call {
-    var isJournalSync: Bool { operation == "sync" && path.hasSuffix(JournalFile.name) }
     var isSegmentSync: Bool { operation == "sync" && isOfLogFile }
 }
 
@@ -203,7 +193,8 @@ extension Log {
         var records: [Offset: String] = [:]
         var offset = logStartOffset
         while offset < logEndOffset {
-            var reader = RecordReader(try read(from: offset, below: logEndOffset, maxBytes: 1 << 20))
+            var reader = RecordReader(
+                try read(from: offset, below: logEndOffset, maxBytes: 1 << 20))
             while let record = try reader.next() {
                 records[record.offset] = record.value.map { String(buffer: $0) }
             }
