@@ -26,8 +26,8 @@ package class ReplicationSettings: NodeSettings, @unchecked Sendable {
     package let replicaFetchMaxBytes = Setting(
         broker: "replica.fetch.response.max.bytes", .bytes(1024...1 << 30), default: 10 << 20,
         documentation:
-            "The maximum number of unacknowledged bytes that a leader sends to a follower. A "
-            + "single larger batch is still sent.")
+            "Limits the bytes that a leader reads ahead for a follower, and the unacknowledged bytes of "
+            + "each partition, which are at most 2 MiB. A single larger batch is still sent.")
     package let replicaSelector = Setting(
         broker: "replica.selector", .choice, default: ReplicaSelectorPolicy.rackAware,
         documentation:

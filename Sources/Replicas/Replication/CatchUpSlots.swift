@@ -8,7 +8,7 @@ import Essentials
 /// - after an error, or when no response arrives within `timeout`, in which case it resumes later;
 /// - when producers have outpaced it for a `period`, in which case it goes to the back of the queue.
 struct CatchUpSlots {
-    /// The slots per leader, which the event loops divide among themselves.
+    /// The slots per leader, which the event loops share; see `CatchUpSlotUsage`.
     static let totalSlots = 4
     static let timeout = Duration.seconds(5)
     static let period = Duration.seconds(60)
@@ -17,7 +17,6 @@ struct CatchUpSlots {
     /// It may be in the ISR already, because its leader learns that before its own broker does.
     static let gracePeriod = Duration.seconds(5)
 
-    private let slotCount: Int
     private var replicas: Set<TopicPartition> = []
     private var waiting: Set<TopicPartition> = []
     /// The waiting replicas in order; may contain stale entries.
@@ -31,8 +30,8 @@ struct CatchUpSlots {
     /// The caught-up replicas, with the time at which each last had the whole log.
     private var caughtUp: [TopicPartition: MonotonicTime] = [:]
 
-    /// - Parameter shardCount: the number of event loops; each has at least one slot.
-    init(shardCount: Int = 1) { slotCount = max(1, Self.totalSlots / shardCount) }
+    /// When each held slot times out.
+    var deadlines: [MonotonicTime] { holders.values.map { $0 + Self.timeout } }
 
     var isAnyWaiting: Bool { !waiting.isEmpty }
 
@@ -78,11 +77,13 @@ struct CatchUpSlots {
     }
 
     /// Assigns the free slots to waiting replicas, and returns those replicas.
-    mutating func assignSlots(now: MonotonicTime) -> [TopicPartition] {
+    ///
+    /// - Parameter heldElsewhere: the number of slots that other event loops hold.
+    mutating func assignSlots(heldElsewhere: Int = 0, now: MonotonicTime) -> [TopicPartition] {
         guard !waiting.isEmpty else { return [] }
         for (replica, time) in holders where time + Self.timeout < now { holders[replica] = nil }
         var assigned: [TopicPartition] = []
-        while holders.count < slotCount, let replica = queue.popFirst() {
+        while holders.count + heldElsewhere < Self.totalSlots, let replica = queue.popFirst() {
             guard waiting.remove(replica) != nil else { continue }
             holders[replica] = .distantFuture
             periods[replica] = nil

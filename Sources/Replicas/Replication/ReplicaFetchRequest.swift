@@ -54,6 +54,13 @@ package protocol LeaderConnection: AnyObject, Sendable {
     func consumed(_ bytes: Int)
 
     func close()
+
+    /// Closes a connection that has no partitions left, without disturbing the fetchers that share its stream.
+    func leave()
+}
+
+extension LeaderConnection {
+    package func leave() { close() }
 }
 
 /// An event on a `LeaderConnection`.

@@ -18,7 +18,7 @@ final class ReplicaFetcher: @unchecked Sendable {
         var nodeID: NodeID
         /// Twice the heartbeat interval (`replica.fetch.wait.max.ms`).
         var maxWait = Duration.milliseconds(500)
-        /// The most bytes that the leader sends ahead to all event loops (`replica.fetch.response.max.bytes`).
+        /// The most bytes that the leader reads ahead for all event loops (`replica.fetch.response.max.bytes`).
         var maxBytes = 10 << 20
         /// The initial reconnect backoff, which is short because followers may learn of an election before the leader.
         var backoff = Duration.milliseconds(5)
@@ -75,7 +75,7 @@ final class ReplicaFetcher: @unchecked Sendable {
     private var heartbeat: RepeatedTask?
     private let throttle: ReplicationThrottle
     private lazy var throttledFetches = ThrottledFetchScheduler(
-        throttle, on: eventLoop, shardCount: streams.count
+        throttle, on: eventLoop, shard: shard, usage: streams.catchUpSlots
     ) { [weak self] in
         self?.fetch($0)
     }
@@ -175,12 +175,13 @@ final class ReplicaFetcher: @unchecked Sendable {
         startHeartbeat()
     }
 
-    private func disconnect() {
+    /// - Parameter isIdle: whether the leader was told that no partition is left.
+    private func disconnect(isIdle: Bool = false) {
         switch connectionState {
         case .none, .closed: return
         case .open(let connection, _, _):
             // Deferred, because this may run inside a callback of the connection.
-            eventLoop.execute { connection.close() }
+            eventLoop.execute { isIdle ? connection.leave() : connection.close() }
         case .lost(let timer): timer.cancel()
         }
         connectionState = .none
@@ -232,7 +233,7 @@ final class ReplicaFetcher: @unchecked Sendable {
             guard case .open(_, _, let epoch) = self.connectionState else { return }
             guard epoch == self.brokerEpoch(), !self.fetchStates.isEmpty else {
                 // With a new broker epoch, all positions must be reported again.
-                self.disconnect()
+                self.disconnect(isIdle: self.fetchStates.isEmpty && self.changedPartitions.isEmpty)
                 return self.connectIfNeeded()
             }
             self.sendUpdates()

@@ -65,7 +65,9 @@ final class ReplicaFetchers: Sendable {
             let eventLoop = eventLoops[key.shard]
             let streams =
                 state.streams[leader]
-                ?? LeaderStreams(count: eventLoops.count, eventLoop: eventLoop, connect: connect)
+                ?? LeaderStreams(
+                    eventLoops: eventLoops, first: state.streams.count * LeaderStreams.maxCount,
+                    connect: connect)
             let fetcher = ReplicaFetcher(
                 leader: leader, shard: key.shard, eventLoop: eventLoop, options: state.options,
                 throttle: throttle, streams: streams, brokerEpoch: brokerEpoch, logger: logger)

@@ -1,7 +1,7 @@
 import Essentials
 import NIOCore
 
-/// Carries the fetches of all event loops on one stream, for a 0.9.0 leader.
+/// Carries the fetches of several event loops on one stream.
 ///
 /// When a fetcher closes its connection, the stream ends for all of them. Otherwise their heartbeats would keep
 /// confirming that fetcher's last positions.
@@ -26,8 +26,8 @@ final class SharedLeaderStream: @unchecked Sendable {
         func send(_ request: ReplicaFetchRequest) {
             whileJoined { stream in
                 var request = request
-                request.streamID = 0
-                request.maxBytes *= stream.count
+                request.streamID = stream.id
+                request.maxBytes *= stream.open?.members.count ?? 1
                 stream.open?.connection.send(request)
             }
         }
@@ -35,6 +35,13 @@ final class SharedLeaderStream: @unchecked Sendable {
         func consumed(_ bytes: Int) { whileJoined { $0.open?.connection.consumed(bytes) } }
 
         func close() { whileJoined { $0.end(SharedLeaderStream.restarted) } }
+
+        func leave() {
+            whileJoined { [shard] stream in
+                stream.open?.members[shard] = nil
+                if stream.open?.members.isEmpty == true { stream.end(SharedLeaderStream.restarted) }
+            }
+        }
 
         private func whileJoined(_ body: @escaping @Sendable (SharedLeaderStream) -> Void) {
             stream.eventLoop.execute { [self] in
@@ -51,6 +58,7 @@ final class SharedLeaderStream: @unchecked Sendable {
         var confirmation: ReplicaFetchResponse?
     }
 
+    private let id: Int
     private let count: Int
     private let eventLoop: any EventLoop
     private let connect: ConnectToLeader
@@ -61,8 +69,10 @@ final class SharedLeaderStream: @unchecked Sendable {
     private static let restarted = Failure(
         .networkException, "another event loop has closed the shared replication stream")
 
-    /// - Parameter count: the number of event loops.
-    init(count: Int, on eventLoop: any EventLoop, connect: @escaping ConnectToLeader) {
+    /// - Parameter id: see `ReplicaFetchRequest.streamID`.
+    /// - Parameter count: the number of the broker's event loops.
+    init(id: Int, count: Int, on eventLoop: any EventLoop, connect: @escaping ConnectToLeader) {
+        self.id = id
         self.count = count
         self.eventLoop = eventLoop
         self.connect = connect

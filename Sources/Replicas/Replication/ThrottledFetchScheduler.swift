@@ -5,7 +5,9 @@ import NIOCore
 ///
 /// Confined to the fetcher's event loop.
 final class ThrottledFetchScheduler {
-    private var slots: CatchUpSlots
+    private var slots = CatchUpSlots()
+    private let usage: CatchUpSlotUsage
+    private let shard: Int
     private let throttle: ReplicationThrottle
     private let eventLoop: any EventLoop
     private let fetch: (TopicPartition) -> Void
@@ -22,10 +24,12 @@ final class ThrottledFetchScheduler {
 
     /// - Parameter fetch: called when a replica may fetch.
     init(
-        _ throttle: ReplicationThrottle, on eventLoop: any EventLoop, shardCount: Int,
+        _ throttle: ReplicationThrottle, on eventLoop: any EventLoop, shard: Int,
+        usage: CatchUpSlotUsage,
         fetch: @escaping (TopicPartition) -> Void
     ) {
-        slots = CatchUpSlots(shardCount: shardCount)
+        self.usage = usage
+        self.shard = shard
         self.throttle = throttle
         self.eventLoop = eventLoop
         self.fetch = fetch
@@ -68,6 +72,7 @@ final class ThrottledFetchScheduler {
     /// Releases all slots and reservations after the connection was lost.
     func releaseAll() {
         slots.releaseAll()
+        usage.record(slots, of: shard)
         readyReplicas = []
         for reservation in reservations.values { throttle.settle(reservation, copied: 0) }
         reservations = [:]
@@ -99,9 +104,10 @@ final class ThrottledFetchScheduler {
 
     /// Starts the fetches that are due, and sets the timer for the rest.
     private func schedule() {
+        defer { usage.record(slots, of: shard) }
         guard slots.isAnyWaiting || !readyReplicas.isEmpty else { return }
         let now = self.now
-        readyReplicas += slots.assignSlots(now: now)
+        readyReplicas += usage.assign(&slots, of: shard, now: now)
         var delay = Self.maxDelay
         var due: [TopicPartition] = []
         readyReplicas.removeAll { replica in

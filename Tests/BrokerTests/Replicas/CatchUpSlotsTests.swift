@@ -45,6 +45,20 @@ import Testing
         #expect(!slots.isAnyWaiting)
     }
 
+    @Test mutating func eventLoopsShareTheSlots() {
+        let usage = CatchUpSlotUsage()
+        enqueue(0..<3)
+        var other = slots
+        #expect(usage.assign(&other, of: 1, now: now).count == 3)
+        #expect(usage.assign(&slots, of: 0, now: now) == [replica(0)])
+        other.remove(replica(0))
+        other.fetchSent(replica(1), now: now)
+        usage.record(other, of: 1)
+        #expect(usage.assign(&slots, of: 0, now: now) == [replica(1)])
+        #expect(usage.assign(&slots, of: 0, now: now + CatchUpSlots.timeout) == [])
+        #expect(usage.assign(&slots, of: 0, now: now + CatchUpSlots.timeout * 2) == [replica(2)])
+    }
+
     @Test mutating func aTimedOutReplicaReleasesItsSlotAndResumesLater() {
         enqueue(0..<6)
         #expect(next() == [0, 1, 2, 3])

@@ -30,8 +30,8 @@ import Testing
 
         var connections: [Connection] { opened.withLock { $0 } }
 
-        func makeStreams() -> LeaderStreams {
-            LeaderStreams(count: 2, eventLoop: loop) { _, _, _, onEvent in
+        func makeStreams(count: Int = 2) -> LeaderStreams {
+            LeaderStreams(eventLoops: Array(repeating: loop, count: count)) { _, _, _, onEvent in
                 let connection = Connection(onEvent)
                 self.opened.withLock { $0.append(connection) }
                 return connection
@@ -100,6 +100,32 @@ import Testing
         }
         #expect(harness.connections.count == 2)
         #expect(harness.takeEvents() == [["[]"], ["[]"]])
+    }
+
+    @Test func manyEventLoopsShareEightConnections() async throws {
+        let streams = harness.makeStreams(count: 20)
+        for shard in 0..<20 {
+            let connection = try await harness.connect(shard, streams)
+            try await harness.run {
+                connection.send(
+                    ReplicaFetchRequest(
+                        clusterID: "", follower: 1, brokerEpoch: 1, maxBytes: 5, updates: [],
+                        streamID: shard + 1))
+            }
+        }
+        let ids = harness.connections.map { $0.requests.withLock { Set($0.map(\.streamID)) } }
+        #expect(ids == (1...8).map { [$0] })
+    }
+
+    @Test func aSharedStreamStaysOpenUntilItsLastFetcherLeaves() async throws {
+        let streams = try await harness.makeSharedStreams()
+        let first = try await harness.connect(0, streams)
+        let second = try await harness.connect(1, streams)
+        try await harness.run { first.leave() }
+        #expect(harness.connections.map { $0.isClosed.withLock { $0 } } == [false])
+        try await harness.run { second.leave() }
+        #expect(harness.connections.map { $0.isClosed.withLock { $0 } } == [true])
+        #expect(harness.takeEvents() == [[], []])
     }
 
     @Test func anOldLeaderGetsOneStreamWhoseResponsesAreDistributed() async throws {
