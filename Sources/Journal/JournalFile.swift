@@ -46,11 +46,12 @@ struct JournalFile: Sendable {
     /// Replays the file if it exists, and returns its header unless that is missing or corrupt.
     func replay(in logs: LogDirectory) throws(FileError) -> (JournalHeader?, JournalReplay) {
         guard try fileSystem.size(of: path) != nil else { return (nil, JournalReplay()) }
-        let file = try open()
-        let header = try Self.header(of: file)
         // A clean shutdown leaves no live frames. If there are any, a release without a journal has run since.
-        guard !logs.wasCleanShutdown else { return (header, JournalReplay()) }
-        guard let header else { return (nil, JournalReplay(corruption: "its header is corrupt")) }
+        guard !logs.wasCleanShutdown else { return (try? Self.header(of: open()), JournalReplay()) }
+        let file = try open()
+        guard let header = try Self.header(of: file) else {
+            return (nil, JournalReplay(corruption: "its header is corrupt"))
+        }
         do throws(FileError) {
             return (header, try JournalReplay(of: file, header: header, in: logs))
         } catch {

@@ -12,7 +12,7 @@ package struct JournalReplay: Sendable {
     package private(set) var replayedBytes = 0
     /// Why appends that were once durable may be missing; `nil` if nothing shows that.
     package private(set) var corruption: String?
-    /// The segments that do not match the journal, because something else has changed them; they are left alone.
+    /// The segments that do not match the journal, because something else has changed or moved them; they are left alone.
     package private(set) var mismatchedSegments: [String] = []
 
     /// Consecutive bytes of a segment.
@@ -40,10 +40,12 @@ package struct JournalReplay: Sendable {
         for (id, runs) in segments {
             let folder = "\(directory.path)/\(id.folder)"
             let path = "\(folder)/\(SegmentName(id.baseOffset).log)"
-            // Retention has deleted the segment, or recovery will report that it is missing.
-            guard try fileSystem.isDirectory(folder), try fileSystem.size(of: path) != nil else {
+            guard try fileSystem.isDirectory(folder) else {
+                mismatchedSegments.append(path)
                 continue
             }
+            // Retention has deleted the segment, or recovery will report that it is missing.
+            guard try fileSystem.size(of: path) != nil else { continue }
             let segment = try fileSystem.open(path, .readWrite)
             if try !write(runs, to: segment) { mismatchedSegments.append(path) }
             // The folder may be a link to another disk.
@@ -90,7 +92,9 @@ package struct JournalReplay: Sendable {
     private mutating func write(_ runs: [Run], to segment: any File) throws(FileError) -> Bool {
         for run in runs {
             let size = try segment.size()
-            guard run.position <= size, try !Self.hasOtherBatch(segment, size: size, than: run)
+            // S15: unreadable bytes are no reason to refuse, because the write may repair them.
+            guard run.position <= size,
+                (try? Self.hasOtherBatch(segment, size: size, than: run)) != true
             else { return false }
             if BrokenRule.replayTrustsPageCache.isBroken, run.end <= size { continue }
             // S21: also if the bytes are there, because after a failed sync only the page cache may have them.
@@ -106,19 +110,31 @@ package struct JournalReplay: Sendable {
     private static func hasOtherBatch(
         _ segment: any File, size: Int, than run: Run
     ) throws(FileError) -> Bool {
-        var stored = ByteBuffer()
-        try stored.write(
-            from: segment, at: run.position, count: min(run.end, size) - run.position)
-        var index = 0
-        while let ours = try? RecordBatchHeader(run.batches, at: index) {
-            if let theirs = try? RecordBatchHeader(stored, at: index), theirs.crc != ours.crc,
-                run.position + index + theirs.totalSize <= size
+        func read(_ count: Int, at position: Int) throws(FileError) -> ByteBuffer {
+            var bytes = ByteBuffer()
+            try bytes.write(from: segment, at: position, count: count)
+            return bytes
+        }
+        let stored = try read(min(run.end, size) - run.position, at: run.position)
+        // A crash leaves the same bytes or zeros, so the slow search below is rare.
+        if stored == run.batches.getSlice(at: 0, length: stored.readableBytes)
+            || zip(stored.readableBytesView, run.batches.readableBytesView)
+                .allSatisfy({ $0 == $1 || $0 == 0 })
+        {
+            return false
+        }
+        var position = 0
+        while position < run.end {
+            let theirs = try read(RecordBatchHeader.size, at: position)
+                .withUnsafeReadableBytes { try? RecordBatchHeader(parsing: $0) }
+            guard let theirs, position + theirs.totalSize <= size else { return false }
+            let ours = try? RecordBatchHeader(run.batches, at: position - run.position)
+            if position + theirs.totalSize > run.position, theirs.crc != ours?.crc,
+                (try? RecordBatches.headers(of: try read(theirs.totalSize, at: position))) != nil
             {
-                var batch = ByteBuffer()
-                try batch.write(from: segment, at: run.position + index, count: theirs.totalSize)
-                if (try? RecordBatches.headers(of: batch)) != nil { return true }
+                return true
             }
-            index += ours.totalSize
+            position += theirs.totalSize
         }
         return false
     }

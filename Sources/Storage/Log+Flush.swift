@@ -108,10 +108,22 @@ package struct FlushTicket: Sendable {
         _ tickets: [FlushTicket], on volume: any Volume
     ) throws(LogError) {
         for ticket in tickets { try ticket.health.check() }
-        // A partition's folder may be a link to another disk.
-        for ticket in tickets where !ticket.folder.isOn(volume) { try ticket.perform() }
-        let tickets = tickets.filter { !$0.isEmpty && $0.folder.isOn(volume) }
-        if tickets.isEmpty { return }
+        var shared: [FlushTicket] = []
+        var failure: LogError?
+        for ticket in tickets where !ticket.isEmpty {
+            // A partition's folder may be a link to another disk.
+            if ticket.folder.isOn(volume) {
+                shared.append(ticket)
+                continue
+            }
+            // S21: a missing folder must not keep the other logs from being synced.
+            do throws(LogError) { try ticket.perform() } catch { failure = error }
+        }
+        if !shared.isEmpty { try sync(volume, for: shared) }
+        if let failure { throw failure }
+    }
+
+    private static func sync(_ volume: any Volume, for tickets: [FlushTicket]) throws(LogError) {
         do throws(FileError) {
             var staged: [FlushTicket] = []
             for ticket in tickets {
@@ -144,7 +156,7 @@ package struct FlushTicket: Sendable {
         for ticket in tickets { try ticket.health.check() }
     }
 
-    /// Adds the work of an older ticket for the same log.
+    /// Adds the work of an earlier submitted ticket for the same log.
     package mutating func merge(_ older: FlushTicket) {
         var earlier: [SegmentSync] = []
         for old in older.work {
@@ -152,8 +164,11 @@ package struct FlushTicket: Sendable {
                 earlier.append(old)
                 continue
             }
-            // A checkpoint of the journal submits tickets that are older than those of the log's owner.
-            guard older.generation == generation else { continue }
+            // The journal may submit a ticket after a newer one, and a truncation may have replaced the file since.
+            guard older.generation == generation else {
+                if older.generation > generation { work[index] = old }
+                continue
+            }
             let range = work[index].range
             work[index].range =
                 min(range.lowerBound, old.range.lowerBound)..<max(range.upperBound, old.size)

@@ -85,16 +85,34 @@ import Testing
     }
 
     /// S19: a release without a journal has appended other records since the crash.
-    @Test func aSegmentWithOtherBatchesIsLeftAlone() throws {
+    @Test(arguments: [(1, 5), (1, 1_000), (0, 1_000)])
+    func aSegmentWithOtherBatchesIsLeftAlone(kept: Int, size: Int) throws {
         let disk = try crashedDisk()
         let directory = try LogDirectory.open("/data", fileSystem: disk)
         let (log, _) = try directory.openLog("t-0", config: .uncached)
-        try log.append("other")
+        let other = String(repeating: "x", count: size)
+        try log.truncate(to: Offset(Int64(kept)))
+        try log.append(other)
         try log.flush()
         try directory.close(clean: false)
         let opened = try JournaledDirectory(on: disk)
         #expect(opened.replay.mismatchedSegments == [segmentPath()])
-        #expect(try opened.open().values() == ["first", "other"])
+        #expect(try opened.open().values() == ["first"].prefix(kept) + [other])
+    }
+
+    @Test func aMissingFolderIsReported() throws {
+        let disk = try crashedDisk()
+        try disk.rename("/data/t-0", to: "/elsewhere")
+        #expect(try JournaledDirectory(on: disk).replay.mismatchedSegments == [segmentPath()])
+    }
+
+    /// S15.
+    @Test func theReplayOverwritesWhatItCannotRead() throws {
+        let disk = try crashedDisk()
+        disk.fail(DiskFault(code: EIO) { $0 == "read" && $1 == segmentPath() })
+        let opened = try JournaledDirectory(on: disk)
+        disk.fail(nil)
+        #expect(try opened.open().values() == ["first", "a", "b", "c"])
     }
 
     /// S20.

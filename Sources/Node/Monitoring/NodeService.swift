@@ -83,6 +83,7 @@ struct NodeService: Sendable {
     }
 
     private var notes: [HealthFinding] {
-        replicas.environment.lostRecords.notes.map { HealthFinding($0, isNote: true) }
+        (replicas.environment.lostRecords.notes + replicas.disks.disks.flatMap(\.journalNotes))
+            .map { HealthFinding($0, isNote: true) }
     }
 }

@@ -14,6 +14,8 @@ package final class ReplicaDisk: Sendable {
     /// `nil` if the disk was too full to create one.
     private let journal: Journal?
     private let flusher: LogFlusher
+    /// What `cluster health` tells the operator about the journal, until the directory is next opened.
+    package let journalNotes: [String]
     /// The file system through which all writes to `directory` go.
     let fence: FencedFileSystem
     /// The contents of `meta.properties`, which distinguish the directory from another mount at the same path.
@@ -49,6 +51,7 @@ package final class ReplicaDisk: Sendable {
                 in: directory, maxBytes: journalBytes, flusher: flusher, syncTimes: .prometheus)
             Self.report(replay, hasJournal: journal != nil, in: directory.path, to: logger)
             self.journal = journal
+            journalNotes = Self.notes(on: replay, hasJournal: journal != nil, in: directory.path)
         } catch {
             flusher.stop()
             throw error
@@ -84,6 +87,24 @@ package final class ReplicaDisk: Sendable {
         if !hasJournal {
             logger.warning("no space for a journal; small appends are slower until a restart")
         }
+    }
+
+    private static func notes(on replay: JournalReplay, hasJournal: Bool, in path: String)
+        -> [String]
+    {
+        var notes: [String] = []
+        if replay.corruption != nil || !replay.mismatchedSegments.isEmpty {
+            notes.append(
+                "note: the journal of log directory \(path) could not be replayed completely, so the newest"
+                    + " records that no other replica had are lost; see the broker's log, and check the disk"
+            )
+        }
+        if !hasJournal {
+            notes.append(
+                "note: log directory \(path) had no space for a journal, so small writes are slower;"
+                    + " restart the broker once there is space")
+        }
+        return notes
     }
 
     /// Makes each ticket durable, and then calls its completion on another thread, in any order.

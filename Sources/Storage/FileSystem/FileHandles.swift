@@ -210,6 +210,8 @@ private final class LimitedFile: File {
     private let system: LimitedFileSystem
     let identity: FileIdentity?
     private let state: Mutex<State>
+    /// S6: the kernel reports a write error to only one of two concurrent syncs, which must not be an eviction's.
+    private let syncLock = Mutex(())
     private let isInUse = Atomic<Bool>(true)
 
     init(_ path: String, _ mode: FileMode, of system: LimitedFileSystem) throws(FileError) {
@@ -242,10 +244,12 @@ private final class LimitedFile: File {
     }
 
     func syncForEviction() {
-        do throws(FileError) {
-            try sync(ifOpen: true) { file throws(FileError) in try file.syncData() }
-        } catch {
-            state.withLock { $0.failure = $0.failure ?? error }
+        syncLock.withLock { _ in
+            do throws(FileError) {
+                try sync(ifOpen: true) { file throws(FileError) in try file.syncData() }
+            } catch {
+                state.withLock { $0.failure = $0.failure ?? error }
+            }
         }
     }
 
@@ -331,11 +335,15 @@ private final class LimitedFile: File {
     }
 
     func syncData() throws(FileError) {
-        try sync { file throws(FileError) in try file.syncData() }
+        try syncLock.withLock { _ throws(FileError) in
+            try sync { file throws(FileError) in try file.syncData() }
+        }
     }
 
     func sync() throws(FileError) {
-        try sync { file throws(FileError) in try file.sync() }
+        try syncLock.withLock { _ throws(FileError) in
+            try sync { file throws(FileError) in try file.sync() }
+        }
     }
 
     /// - Parameter ifOpen: whether to skip a closed file, which has no unsynced changes from this process.
