@@ -97,7 +97,9 @@ package final class Journal: LogJournal, @unchecked Sendable {
     }
 
     /// Returns whether a directory that is not in use has a readable journal that the next start will replay.
-    package static func needsReplay(in directory: String, fileSystem: any FileSystem = .local) -> Bool {
+    package static func needsReplay(in directory: String, fileSystem: any FileSystem = .local)
+        -> Bool
+    {
         guard let file = try? fileSystem.open("\(directory)/\(JournalFile.name)", .readOnly),
             let header = try? JournalFile.header(of: file)
         else { return false }

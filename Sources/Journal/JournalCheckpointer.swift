@@ -32,6 +32,7 @@ final class JournalCheckpointer: @unchecked Sendable {
     private var pendingSyncs = 0
     /// The start that `release` or `stop` is waiting for.
     private var requestedStart: Int
+    private var waitingReleases = 0
     /// Whether the header could not be written for lack of space, as on a full copy-on-write file system.
     private var isOutOfSpace = false
     private var isStopping = false
@@ -92,6 +93,8 @@ final class JournalCheckpointer: @unchecked Sendable {
             requestedStart = end
             condition.wakeAll()
         }
+        waitingReleases += 1
+        defer { waitingReleases -= 1 }
         while isConcerned(next) || isConcerned(running) {
             try health.check()
             guard !hasStopped else { throw .closed }
@@ -157,9 +160,11 @@ final class JournalCheckpointer: @unchecked Sendable {
 
     /// Moves the logs of the next checkpoint to the running one, and syncs their segments.
     private func syncSegments() {
-        let tickets = BrokenRule.checkpointWithoutSync.isBroken ? [] : next.values.map(\.ticket)
+        var tickets =
+            BrokenRule.checkpointWithoutSync.isBroken
+            ? [] : next.sorted { $0.key < $1.key }.map(\.value.ticket)
         running.merge(next) { first, _ in first }
-        (next, deadline, pendingSyncs) = ([:], nil, tickets.count)
+        (next, deadline) = ([:], nil)
         let completion: LogFlusher.Completion = { [self] result in
             // A failed sync has failed the directory already; `io` means that the log's folder is gone.
             if case .failure(.closed) = result { health.fail("the flusher has stopped") }
@@ -168,8 +173,19 @@ final class JournalCheckpointer: @unchecked Sendable {
             if pendingSyncs == 0 { condition.wakeAll() }
             condition.unlock()
         }
-        _ = unlocked { flusher.submit(tickets.map { ($0, completion) }) }
-        while pendingSyncs > 0 { waitBriefly() }
+        while !tickets.isEmpty {
+            // One log at a time, because the journal's own syncs would wait behind all of that data.
+            pendingSyncs = isUrgent ? tickets.count : 1
+            let flushes = tickets.suffix(pendingSyncs).map { ($0, completion) }
+            tickets.removeLast(pendingSyncs)
+            _ = unlocked { flusher.submit(flushes) }
+            while pendingSyncs > 0 { waitBriefly() }
+        }
+    }
+
+    /// Whether something waits for the running checkpoint, or the ring would fill before a slow one ends.
+    private var isUrgent: Bool {
+        isStopping || waitingReleases > 0 || end - header.start >= header.capacity / 8 * 7
     }
 
     /// Runs `body` without the lock, and returns its error.

@@ -2,10 +2,11 @@ import Essentials
 import Glibc
 import NIOCore
 import Records
-import Storage
 import Synchronization
 import TestSupport
 import Testing
+
+@testable import Storage
 
 @Test func onlyFlushedRecordsAreDurable() throws {
     let directory = try TemporaryDirectory()
