@@ -200,7 +200,7 @@ package class StorageSettings: ReplicationSettings, @unchecked Sendable {
             "The rate at which a broker continuously verifies older segments, to detect "
             + "corruption while other replicas still have the records. 0 disables scrubbing.")
     package let journalBytes = Setting(
-        "log.journal.bytes", .bytes(1 << 20...1 << 30), default: 64 << 20,
+        "log.journal.bytes", .bytes(1 << 20...1 << 30), default: 128 << 20,
         documentation:
             "The maximum size of the journal in each log directory, which makes small appends to "
             + "many partitions durable with one sync. A larger journal syncs segments less often, "

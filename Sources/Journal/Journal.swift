@@ -45,7 +45,7 @@ package final class Journal: LogJournal, @unchecked Sendable {
 
     /// The largest flush that is journaled; for more, writing twice costs more than the shared sync saves.
     package static let maxAppendBytes = 64 << 10
-    private static let threadCount = 4
+    private static let threadCount = 8
     /// Faster syncs do not overlap, because that would save less time than the smaller frames cost.
     private static let slowSyncTime = Duration.milliseconds(5)
 
