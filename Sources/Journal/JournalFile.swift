@@ -15,7 +15,9 @@ struct JournalFile: Sendable {
         fileSystem = directory.fileSystem
     }
 
-    /// Returns a new descriptor. The kernel reports a write error once per descriptor, so threads must not share one.
+    /// Returns a new descriptor.
+    ///
+    /// The kernel reports a write error once per descriptor, so threads must not share one.
     func open() throws(FileError) -> any File { try fileSystem.open(path, .readWrite) }
 
     /// Returns `nil` if both copies are corrupt.
