@@ -82,7 +82,7 @@ final class JournalCheckpointer: @unchecked Sendable {
 
     private var isHalfFull: Bool { end - header.start >= header.capacity / 2 }
 
-    /// Blocks until no live frame has an append to a segment of `folder` that starts below `limit`.
+    /// Blocks until no live frame has an append to a segment of `folder` that starts below `limit` (S19).
     func release(_ folder: String, below limit: Offset) throws(LogError) {
         condition.lock()
         defer { condition.unlock() }

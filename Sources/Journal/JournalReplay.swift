@@ -3,7 +3,7 @@ import NIOCore
 import Records
 import Storage
 
-/// Writes the journal's appends to their segments again, after a crash or a failed sync.
+/// Writes the journal's appends to their segments again, after a crash or a failed sync (S18).
 ///
 /// It runs before any log of the directory is opened, and leaves nothing to the journal, so that log recovery, moves and
 /// quarantine need not know of it. It may be interrupted and repeated.
@@ -26,6 +26,9 @@ package struct JournalReplay: Sendable {
         var folder: String
         var baseOffset: Offset
     }
+
+    /// Bounds the memory that a corrupt length can take.
+    private static let maxBatchBytes = 64 << 20
 
     init(corruption: String? = nil) {
         self.corruption = corruption
@@ -130,6 +133,7 @@ package struct JournalReplay: Sendable {
             guard let theirs, position + theirs.totalSize <= size else { return false }
             let ours = try? RecordBatchHeader(run.batches, at: position - run.position)
             if position + theirs.totalSize > run.position, theirs.crc != ours?.crc,
+                theirs.totalSize <= maxBatchBytes,
                 (try? RecordBatches.headers(of: try read(theirs.totalSize, at: position))) != nil
             {
                 return true

@@ -53,7 +53,7 @@ package struct FlushTicket: Sendable {
     private static let dropOverlapBytes = 4 << 20
 
     /// The log's generation; a truncation invalidates the ticket.
-    let generation: UInt64
+    var generation: UInt64
     /// The durable offset once the ticket is performed.
     package let end: Offset
     let folder: LogFolder
@@ -103,13 +103,15 @@ package struct FlushTicket: Sendable {
 
     /// Flushes several logs of one directory with one or two volume syncs, blocking.
     ///
-    /// - Throws: as `perform`.
+    /// - Returns: the errors that concern a single log, by its `folder`.
+    /// - Throws: `LogError.offline` if the directory has failed.
+    @discardableResult
     package static func perform(
         _ tickets: [FlushTicket], on volume: any Volume
-    ) throws(LogError) {
+    ) throws(LogError) -> [ObjectIdentifier: LogError] {
         for ticket in tickets { try ticket.health.check() }
         var shared: [FlushTicket] = []
-        var failure: LogError?
+        var failures: [ObjectIdentifier: LogError] = [:]
         for ticket in tickets where !ticket.isEmpty {
             // A partition's folder may be a link to another disk.
             if ticket.folder.isOn(volume) {
@@ -117,10 +119,12 @@ package struct FlushTicket: Sendable {
                 continue
             }
             // S21: a missing folder must not keep the other logs from being synced.
-            do throws(LogError) { try ticket.perform() } catch { failure = error }
+            do throws(LogError) { try ticket.perform() } catch {
+                failures[ObjectIdentifier(ticket.folder)] = error
+            }
         }
         if !shared.isEmpty { try sync(volume, for: shared) }
-        if let failure { throw failure }
+        return failures
     }
 
     private static func sync(_ volume: any Volume, for tickets: [FlushTicket]) throws(LogError) {
@@ -178,6 +182,7 @@ package struct FlushTicket: Sendable {
         directoryChanges = directoryChanges ?? older.directoryChanges
         if epochs == nil { epochs = older.epochs }
         if failure == nil { failure = older.failure }
+        generation = max(generation, older.generation)
     }
 }
 

@@ -273,8 +273,9 @@ package final class LogFlusher: @unchecked Sendable {
         guard let volume else { return }
         unlock()
         let start = SystemClock.now
+        var failures: [ObjectIdentifier: LogError] = [:]
         let result = Self.result { () throws(LogError) in
-            try FlushTicket.perform(all.map(\.ticket), on: volume)
+            failures = try FlushTicket.perform(all.map(\.ticket), on: volume)
         }
         let end = SystemClock.now
         condition.lock()
@@ -285,7 +286,8 @@ package final class LogFlusher: @unchecked Sendable {
         let left = state.volumeSync?.logs ?? []
         state.volumeSync = nil
         condition.unlock()
-        for (_, waiting) in left {
+        for (folder, waiting) in left {
+            let result = failures[folder].map { .failure($0) } ?? result
             for completion in waiting.completions { completion(result) }
         }
         condition.lock()

@@ -178,6 +178,21 @@ private final class Results: Sendable {
     bench.flusher.stop()
 }
 
+/// S21.
+@Test func aMissingFolderFailsOnlyItsOwnFlushInAVolumeSync() throws {
+    let temporary = try TemporaryDirectory()
+    let directory = try LogDirectory.open(temporary.path)
+    // Otherwise the kernel does not report errors of a volume sync.
+    guard let volume = try directory.fileSystem.volume(of: temporary.path) else { return }
+    let logs = try (0..<3).map { try directory.openLog("t-\($0)").0 }
+    for log in logs { try log.append() }
+    try directory.fileSystem.removeRecursively("\(temporary.path)/t-0")
+    let failures = try FlushTicket.perform(logs.map { $0.prepareFlush() }, on: volume)
+    #expect(failures.count == 1 && directory.health.failure == nil)
+    #expect(
+        try directory.fileSystem.size(of: "\(temporary.path)/t-2/leader-epoch-checkpoint") ?? 0 > 0)
+}
+
 @Test func smallFlushesProceedDuringLargeOnes() throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()

@@ -97,11 +97,15 @@ struct CatchUpSlots {
     }
 
     /// Records a fetch response, which may be empty.
+    ///
+    /// - Parameter isAnyWaitingElsewhere: whether a replica on another event loop waits for a slot.
     mutating func received(
         _ replica: TopicPartition, hasMore: Bool, at position: CatchUpProgress? = nil,
-        now: MonotonicTime
+        isAnyWaitingElsewhere: Bool = false, now: MonotonicTime
     ) {
         guard replicas.contains(replica) else { return }
+        // Another event loop may have taken a slot that has timed out.
+        if let time = holders[replica], time + Self.timeout < now { holders[replica] = nil }
         if !hasMore {
             caughtUp[replica] = now
             holders[replica] = nil
@@ -110,7 +114,9 @@ struct CatchUpSlots {
             caughtUp[replica] = nil
         } else if holders[replica] != nil {
             holders[replica] = .distantFuture
-            if let position, isOutpaced(replica, at: position, now: now), isAnyWaiting {
+            if let position, isOutpaced(replica, at: position, now: now),
+                isAnyWaiting || isAnyWaitingElsewhere
+            {
                 holders[replica] = nil
                 outpaced.insert(replica)
             }

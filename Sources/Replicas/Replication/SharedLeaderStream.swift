@@ -32,13 +32,22 @@ final class SharedLeaderStream: @unchecked Sendable {
             }
         }
 
-        func consumed(_ bytes: Int) { whileJoined { $0.open?.connection.consumed(bytes) } }
+        func consumed(_ bytes: Int) {
+            whileJoined { [shard] stream in
+                stream.open?.unconsumed[shard, default: 0] -= bytes
+                stream.open?.connection.consumed(bytes)
+            }
+        }
 
         func close() { whileJoined { $0.end(SharedLeaderStream.restarted) } }
 
         func leave() {
             whileJoined { [shard] stream in
                 stream.open?.members[shard] = nil
+                // The fetcher ignores the responses that are on their way to it.
+                if let bytes = stream.open?.unconsumed.removeValue(forKey: shard) {
+                    stream.open?.connection.consumed(bytes)
+                }
                 if stream.open?.members.isEmpty == true { stream.end(SharedLeaderStream.restarted) }
             }
         }
@@ -54,6 +63,8 @@ final class SharedLeaderStream: @unchecked Sendable {
         let connection: any LeaderConnection
         let address: (host: String, port: Int)
         var members: [Int: Member] = [:]
+        /// The flow control window that each member holds.
+        var unconsumed: [Int: Int] = [:]
         /// The leader's first message without its entries; every member gets it as its confirmation.
         var confirmation: ReplicaFetchResponse?
     }
@@ -126,6 +137,7 @@ final class SharedLeaderStream: @unchecked Sendable {
             // The records hold the flow control window until they are appended.
             let bytes = part.partitions.reduce(0) { $0 + $1.content.byteCount }
             remaining -= bytes
+            open?.unconsumed[shard, default: 0] += bytes
             member.deliver(.responses(part, size: bytes))
         }
         current.connection.consumed(remaining)

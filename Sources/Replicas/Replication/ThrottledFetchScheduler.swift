@@ -88,7 +88,9 @@ final class ThrottledFetchScheduler {
         throttle.settle(
             reservations.removeValue(forKey: replica), copied: bytes,
             isOutpaced: position.isOutpaced(since: progress.updateValue(position, forKey: replica)))
-        slots.received(replica, hasMore: hasMore, at: position, now: now)
+        slots.received(
+            replica, hasMore: hasMore, at: position, isAnyWaitingElsewhere: usage.isAnyWaiting,
+            now: now)
         schedule()
     }
 

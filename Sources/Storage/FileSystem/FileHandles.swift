@@ -210,7 +210,7 @@ private final class LimitedFile: File {
     private let system: LimitedFileSystem
     let identity: FileIdentity?
     private let state: Mutex<State>
-    /// S6: the kernel reports a write error to only one of two concurrent syncs, which must not be an eviction's.
+    /// S6: the kernel reports a write error to only one of two concurrent syncs, and both must fail.
     private let syncLock = Mutex(())
     private let isInUse = Atomic<Bool>(true)
 
@@ -244,13 +244,7 @@ private final class LimitedFile: File {
     }
 
     func syncForEviction() {
-        syncLock.withLock { _ in
-            do throws(FileError) {
-                try sync(ifOpen: true) { file throws(FileError) in try file.syncData() }
-            } catch {
-                state.withLock { $0.failure = $0.failure ?? error }
-            }
-        }
+        try? sync(ifOpen: true) { file throws(FileError) in try file.syncData() }
     }
 
     private func open() throws(FileError) -> (file: any File, changes: UInt64) {
@@ -335,15 +329,11 @@ private final class LimitedFile: File {
     }
 
     func syncData() throws(FileError) {
-        try syncLock.withLock { _ throws(FileError) in
-            try sync { file throws(FileError) in try file.syncData() }
-        }
+        try sync { file throws(FileError) in try file.syncData() }
     }
 
     func sync() throws(FileError) {
-        try syncLock.withLock { _ throws(FileError) in
-            try sync { file throws(FileError) in try file.sync() }
-        }
+        try sync { file throws(FileError) in try file.sync() }
     }
 
     /// - Parameter ifOpen: whether to skip a closed file, which has no unsynced changes from this process.
@@ -357,7 +347,15 @@ private final class LimitedFile: File {
         // A closed file has no unsynced changes of ours, but until its first sync it may have an earlier process's.
         if open == nil, isKnown || ifOpen { return }
         let file = if let open { open } else { try self.open().file }
-        try body(file)
+        try syncLock.withLock { _ throws(FileError) in
+            if let failure = state.withLock({ $0.failure }) { throw failure }
+            do throws(FileError) {
+                try body(file)
+            } catch {
+                state.withLock { $0.failure = error }
+                throw error
+            }
+        }
         markDurable(changes)
     }
 

@@ -237,7 +237,7 @@ final class Segment {
 
     /// Trims the segment, and has the next flush sync its file, whatever the journal holds.
     ///
-    /// Recovery does not check sealed segments below the recovery point, so they must not depend on the journal.
+    /// Recovery does not check sealed segments below the recovery point, so they must not depend on the journal (S18).
     func seal() throws(FileError) {
         try trim()
         if !BrokenRule.sealedSegmentNotSynced.isBroken { isTrimUnsynced = true }

@@ -59,6 +59,22 @@ import Testing
         #expect(usage.assign(&slots, of: 0, now: now + CatchUpSlots.timeout * 2) == [replica(2)])
     }
 
+    @Test mutating func anEventLoopThatHasWaitedGetsTheNextSlot() {
+        let usage = CatchUpSlotUsage()
+        enqueue(0..<7)
+        var other = slots
+        #expect(usage.assign(&slots, of: 0, now: now).count == 4)
+        now = now + .milliseconds(1)
+        #expect(usage.assign(&other, of: 1, now: now) == [] && usage.isAnyWaiting)
+        now = now + CatchUpSlotUsage.maxWait
+        slots.remove(replica(0))
+        #expect(usage.assign(&slots, of: 0, now: now) == [replica(4)])
+        now = now + .milliseconds(1)
+        slots.remove(replica(1))
+        #expect(usage.assign(&slots, of: 0, now: now) == [])
+        #expect(usage.assign(&other, of: 1, now: now) == [replica(0)])
+    }
+
     @Test mutating func aTimedOutReplicaReleasesItsSlotAndResumesLater() {
         enqueue(0..<6)
         #expect(next() == [0, 1, 2, 3])

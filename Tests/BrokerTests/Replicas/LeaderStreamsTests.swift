@@ -121,7 +121,10 @@ import Testing
         let streams = try await harness.makeSharedStreams()
         let first = try await harness.connect(0, streams)
         let second = try await harness.connect(1, streams)
+        try await harness.respond([0, 2], isOld: true)
+        _ = harness.takeEvents()
         try await harness.run { first.leave() }
+        #expect(harness.connections.map { $0.consumedBytes.withLock { $0 } } == [100])
         #expect(harness.connections.map { $0.isClosed.withLock { $0 } } == [false])
         try await harness.run { second.leave() }
         #expect(harness.connections.map { $0.isClosed.withLock { $0 } } == [true])
