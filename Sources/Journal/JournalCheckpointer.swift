@@ -1,4 +1,5 @@
 import Essentials
+import NIOCore
 import Storage
 
 /// Frees the journal's space: syncs the segments whose appends it holds, and then advances the start in its header.
@@ -70,6 +71,7 @@ final class JournalCheckpointer: @unchecked Sendable {
         end = frame.end
         for flush in flushes {
             var ticket = flush.ticket
+            ticket.cachedBatches = nil
             let known = next[flush.append.folder]
             if let known { ticket.merge(known.ticket) }
             next[flush.append.folder] = JournaledLog(

@@ -35,7 +35,7 @@ struct JournalWriter {
     ) throws(FileError) -> Bool {
         JournalFrame.begin(in: &buffer)
         for flush in flushes {
-            guard add(flush.append) else { return false }
+            guard add(flush.append, cached: flush.ticket.cachedBatches) else { return false }
         }
         frame.finish(in: &buffer, salt: header.salt)
         let offset = header.fileOffset(of: frame.position)
@@ -49,10 +49,14 @@ struct JournalWriter {
         }
     }
 
-    /// Copies appended batches from the page cache, and returns whether they are valid.
-    private mutating func add(_ append: FlushTicket.Append) -> Bool {
+    /// Copies appended batches from memory or else from their segment, and returns whether they are valid.
+    private mutating func add(_ append: FlushTicket.Append, cached: ByteBuffer?) -> Bool {
         JournalFrame.beginEntry(
             folder: append.folder, segment: append.segment, range: append.range, in: &buffer)
+        if let cached {
+            buffer.writeImmutableBuffer(cached)
+            return true
+        }
         let (start, count) = (buffer.writerIndex, append.range.count)
         // After a failed writeback, the kernel may have dropped the page and return what is on the disk.
         guard

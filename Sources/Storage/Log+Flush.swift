@@ -1,5 +1,6 @@
 package import Essentials
 import Glibc
+package import NIOCore
 
 /// The syncs that make a log durable up to some offset; may be performed on any thread.
 package struct FlushTicket: Sendable {
@@ -46,7 +47,7 @@ package struct FlushTicket: Sendable {
     private static let largeBytes = 1 << 20
     private static let chunkBytes = 1 << 20
     /// The smallest flush that counts as a bulk write.
-    private static let bulkBytes = 64 << 10
+    fileprivate static let bulkBytes = 64 << 10
     /// The end of a segment that always stays cached, for the consumers and followers that a new leader takes over.
     private static let cachedTailBytes = 1 << 20
     /// How far before a flush pages are dropped: the previous tail, and a large folio that straddled its start.
@@ -67,6 +68,8 @@ package struct FlushTicket: Sendable {
     var failure: FileError?
     /// Whether a power loss could restore rolled-back bytes in the active segment.
     var hasUnsyncedRollback = false
+    /// The batches of a small flush, if the tail cache has them; saves the journal a read.
+    package var cachedBatches: ByteBuffer?
 
     /// Whether the flush is so large that small ones should not wait for it.
     package var isLarge: Bool { work.reduce(0) { $0 + $1.range.count } > Self.largeBytes }
@@ -220,7 +223,19 @@ extension Log {
             directoryChanges: changes.made > changes.durable ? changes.made : nil,
             epochs: needsEpochFile || withEpochs && epochsVersion > files.epochFileVersion
                 ? (epochs.encoded, epochsVersion) : nil,
-            failure: failure, hasUnsyncedRollback: active.hasUnsyncedRollback)
+            failure: failure, hasUnsyncedRollback: active.hasUnsyncedRollback,
+            cachedBatches: work.count == 1
+                ? cachedUnsyncedBatches(byteCount: work[0].range.count) : nil)
+    }
+
+    /// Returns the batches above the durable offset, if they are small, cached and exactly `byteCount` long.
+    private func cachedUnsyncedBatches(byteCount: Int) -> ByteBuffer? {
+        guard byteCount <= FlushTicket.bulkBytes,
+            let read = tailCache.read(
+                from: durableOffset, below: logEndOffset, maxBytes: byteCount),
+            read.end == logEndOffset, read.bytes.readableBytes == byteCount
+        else { return nil }
+        return read.bytes
     }
 
     /// Records that `ticket` was performed, and returns the durable offset.

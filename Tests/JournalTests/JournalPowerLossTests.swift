@@ -47,6 +47,8 @@ private final class JournalRun {
         disk = SimulatedDisk(seed: seed ^ 0xd15c)
         generator = SeededGenerator(seed: seed)
         config.segmentBytes = seed.isMultiple(of: 2) ? 1_500 : 30_000
+        // The journal copies batches from the tail cache if they are still there.
+        config.tailCacheBytes = [0, 300, 1 << 20][random(0..<3)]
     }
 
     private func random(_ range: Range<Int>) -> Int { Int.random(in: range, using: &generator) }

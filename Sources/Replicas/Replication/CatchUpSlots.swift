@@ -104,8 +104,6 @@ struct CatchUpSlots {
         isAnyWaitingElsewhere: Bool = false, now: MonotonicTime
     ) {
         guard replicas.contains(replica) else { return }
-        // Another event loop may have taken a slot that has timed out.
-        if let time = holders[replica], time + Self.timeout < now { holders[replica] = nil }
         if !hasMore {
             caughtUp[replica] = now
             holders[replica] = nil
