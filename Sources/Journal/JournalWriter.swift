@@ -18,8 +18,10 @@ struct JournalWriter {
     private var buffer = ByteBuffer()
     private var fileSize: Int
 
-    /// How far the file is extended with zeros at a time; a sync that changes no file size takes about half the time.
-    private static let growthBytes = 256 << 10
+    /// The file is extended with zeros for this many more frames, because a sync that changes no file size takes about
+    /// half the time. A longer extension would delay the frame that pays for it.
+    private static let growthFrames = 7
+    private static let maxGrowthBytes = 256 << 10
     private static let zeros = [UInt8](repeating: 0, count: JournalHeader.blockBytes)
 
     init(fileSize: Int) {
@@ -71,7 +73,8 @@ struct JournalWriter {
         _ file: any File, to size: Int, header: JournalHeader
     ) throws(FileError) {
         guard size > fileSize else { return }
-        let target = min(size + Self.growthBytes, JournalHeader.ringOffset + header.capacity)
+        let growth = min(buffer.readableBytes * Self.growthFrames, Self.maxGrowthBytes)
+        let target = min(size + growth, JournalHeader.ringOffset + header.capacity)
         // Block by block: a larger write gets a large folio, all of which every small frame would write back.
         while fileSize < target {
             try file.write(array: Self.zeros, at: fileSize)
