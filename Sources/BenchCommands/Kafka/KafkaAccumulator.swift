@@ -11,6 +11,11 @@ struct KafkaAccumulator: Sendable {
         var lingersUntil: NIODeadline
         var isFull = false
         var completions: [BenchProducer.Completion] = []
+        /// The finished batch and its uncompressed size, once it has been sent.
+        var sent: (records: ByteBuffer, bytes: Int)?
+        var attempts = 0
+
+        var byteCount: Int { sent?.bytes ?? builder.byteCount }
     }
 
     private struct Partition {
@@ -42,22 +47,36 @@ struct KafkaAccumulator: Sendable {
     private let bufferBytes: Int
     private let linger: TimeAmount
     private var partitions: [Partition]
-    private var leaders: [Leader]
+    private var leaders: [Leader] = []
+    /// The batches to retry, in the order of their requests; nothing is sent until `reroute`.
+    private var failed: [Batch] = []
     private var sticky = 0
     /// The bytes appended since `sticky` changed.
     private var stickyBytes = 0
 
     var hasFreeSpace: Bool { bufferedBytes < bufferBytes }
 
+    /// Whether batches have failed, and the last request has completed.
+    var needsRerouting: Bool { !failed.isEmpty && leaders.allSatisfy { $0.inFlight == 0 } }
+
     init(topic: KafkaTopic, configuration: ProducerConfiguration) {
         batchBytes = min(configuration.batchBytes, 1 << 30)
         requestBytes = min(configuration.maxRequestBytes, 1 << 30)
         bufferBytes = configuration.bufferBytes
         linger = TimeAmount(configuration.linger)
-        leaders = topic.leaders.map { Leader(partitions: $0.partitions) }
         partitions = Array(repeating: Partition(), count: topic.partitionCount)
+        reroute(to: topic)
+    }
+
+    /// Adopts the topic's current leaders, and queues the failed batches first; no request may be in flight.
+    mutating func reroute(to topic: KafkaTopic) {
+        let count = partitions.count
+        leaders = topic.leaders.map { Leader(partitions: $0.partitions.filter { $0 < count }) }
         for (index, leader) in leaders.enumerated() {
             for partition in leader.partitions { partitions[Int(partition)].leader = index }
+        }
+        while let batch = failed.popLast() {
+            partitions[Int(batch.partition)].batches.insert(batch, at: 0)
         }
     }
 
@@ -115,7 +134,9 @@ struct KafkaAccumulator: Sendable {
             Batch(partition: Int32(index), builder: builder, lingersUntil: .now() + linger))
     }
 
-    private func canSend(to leader: Int) -> Bool { leaders[leader].inFlight < Self.maxInFlight }
+    private func canSend(to leader: Int) -> Bool {
+        failed.isEmpty && leaders[leader].inFlight < Self.maxInFlight
+    }
 
     /// Returns when the next request to a leader is due, or `nil` if there is none or too many are in flight.
     func dueTime(of leader: Int, isFlushing: Bool) -> NIODeadline? {
@@ -130,15 +151,13 @@ struct KafkaAccumulator: Sendable {
     }
 
     /// Removes the batches of one request: the oldest of each partition, full or not, up to the size limit.
-    ///
-    /// - Returns: The batches, and their size to pass to `complete`.
-    mutating func drain(_ leader: Int) -> (batches: [Batch], bytes: Int) {
+    mutating func drain(_ leader: Int) -> [Batch] {
         var batches: [Batch] = []
         var bytes = 0
         let led = leaders[leader].partitions
         for _ in led {
             let index = Int(led[leaders[leader].drainIndex])
-            if let size = partitions[index].batches.first?.builder.byteCount {
+            if let size = partitions[index].batches.first?.byteCount {
                 guard batches.isEmpty || bytes + size <= requestBytes else { break }
                 batches.append(partitions[index].batches.removeFirst())
                 bytes += size
@@ -146,17 +165,29 @@ struct KafkaAccumulator: Sendable {
             leaders[leader].drainIndex = (leaders[leader].drainIndex + 1) % led.count
         }
         leaders[leader].inFlight += 1
-        return (batches, bytes)
+        return batches
     }
 
-    /// Releases what a request from `drain` held.
-    mutating func complete(_ leader: Int, bytes: Int) {
+    /// Releases what a request from `drain` held, except for the batches to retry.
+    mutating func complete(_ leader: Int, ended: [Batch], retrying: [Batch]) {
         leaders[leader].inFlight -= 1
-        bufferedBytes -= bytes
+        for batch in ended { bufferedBytes -= batch.byteCount }
+        failed += retrying
     }
 }
 
 extension KafkaAccumulator.Batch {
+    /// Counts an attempt, and returns the batch's records, which are the same for each.
+    mutating func attempt(compression: Records.Compression) -> ByteBuffer {
+        attempts += 1
+        isFull = true
+        if let sent { return sent.records }
+        let bytes = builder.byteCount
+        let records = builder.finish(compression: compression)
+        sent = (records, bytes)
+        return records
+    }
+
     fileprivate mutating func append(
         _ value: UnsafeRawBufferPointer, _ completion: BenchProducer.Completion?, _ limit: Int
     ) -> (bytes: Int, isFull: Bool) {

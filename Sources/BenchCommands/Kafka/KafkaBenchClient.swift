@@ -8,7 +8,7 @@ import Synchronization
 
 /// Runs benchmarks over the Kafka protocol, with only the APIs that every Kafka cluster has.
 ///
-/// Requests are retried only before a measurement. During one, any error ends the benchmark.
+/// During a measurement, only produce requests with a retriable error are retried; any other error ends the benchmark.
 final class KafkaBenchClient: BenchClient {
     private let bootstrap: [BrokerAddress]
     /// Every connection that was opened, so that a failed benchmark leaves none behind.

@@ -8,10 +8,14 @@ import Synchronization
 
 /// Sends an accumulator's requests from one event loop.
 ///
-/// It does not retry: after the first failed request, every method throws that request's error.
+/// After a retriable error it pauses, finds the leaders again, and resends. After any other error, every method throws it.
 final class KafkaProducer: BenchProducer {
+    private typealias Route = (connection: KafkaConnection, version: Int16)
+
     private struct State {
         var accumulator: KafkaAccumulator
+        /// The connection to each of the topic's leaders, and its Produce version.
+        var routes: [Route]
         var failure: (any Error)?
         var isFlushing = false
         var isSendScheduled = false
@@ -24,11 +28,11 @@ final class KafkaProducer: BenchProducer {
     private let topic: KafkaTopic
     private let acks: Int16
     private let compression: Records.Compression
-    /// The connection to each of the topic's leaders, and its Produce version.
-    private let connections: [KafkaConnection]
-    private let versions: [Int16]
     private let loop: any EventLoop
     private let state: Mutex<State>
+
+    private static let maxAttempts = 50
+    private static let retryBackoff = Duration.milliseconds(100)
 
     /// - Parameter connections: One for each of the topic's leaders, all on `loop`.
     init(
@@ -51,10 +55,14 @@ final class KafkaProducer: BenchProducer {
             case .lz4: .lz4
             case .zstd: .zstd
             }
-        self.connections = connections
-        versions = try connections.map { try $0.version(of: Kafka.Produce.self, in: 3...12) }
         self.loop = loop
-        state = Mutex(State(accumulator: accumulator))
+        state = Mutex(State(accumulator: accumulator, routes: try connections.map(Self.route)))
+    }
+
+    private var connections: [KafkaConnection] { state.withLock { $0.routes.map(\.connection) } }
+
+    private static func route(over connection: KafkaConnection) throws -> Route {
+        (connection, try connection.version(of: Kafka.Produce.self, in: 3...12))
     }
 
     func enqueue(
@@ -144,9 +152,9 @@ final class KafkaProducer: BenchProducer {
     private func sendDueRequests() {
         state.withLock { $0.isSendScheduled = false }
         var hasSent = false
-        for leader in connections.indices {
-            guard var request = state.withLock({ drainIfDue(leader, &$0) }) else { continue }
-            send(&request.batches, bytes: request.bytes, to: leader)
+        for (leader, route) in state.withLock({ $0.routes }).enumerated() {
+            guard var batches = state.withLock({ drainIfDue(leader, &$0) }) else { continue }
+            send(&batches, to: leader, over: route)
             hasSent = true
         }
         // One request per broker at a time lets the loop read responses in between.
@@ -161,7 +169,7 @@ final class KafkaProducer: BenchProducer {
     /// Returns a leader's next request if it is due, and otherwise sets the timer for it.
     private func drainIfDue(
         _ leader: Int, _ state: inout State
-    ) -> (batches: [KafkaAccumulator.Batch], bytes: Int)? {
+    ) -> [KafkaAccumulator.Batch]? {
         guard state.failure == nil,
             let due = state.accumulator.dueTime(of: leader, isFlushing: state.isFlushing)
         else { return nil }
@@ -176,48 +184,96 @@ final class KafkaProducer: BenchProducer {
         return nil
     }
 
-    private func send(_ batches: inout [KafkaAccumulator.Batch], bytes: Int, to leader: Int) {
+    private func send(_ batches: inout [KafkaAccumulator.Batch], to leader: Int, over route: Route)
+    {
         let partitions = batches.indices.map { index in
             Kafka.Produce.Request.Topic.Partition(
                 partition: batches[index].partition,
-                records: batches[index].builder.finish(compression: compression))
+                records: batches[index].attempt(compression: compression))
         }
         let request = Kafka.Produce.Request(
             acks: acks, timeoutMilliseconds: KafkaConnection.brokerTimeoutMilliseconds,
             topics: [.init(name: topic.name, partitions: partitions)])
-        let sent = partitions.map(\.partition)
-        let completions = batches.flatMap(\.completions)
-        let (connection, version) = (connections[leader], versions[leader])
+        let sent = batches
         let result =
             acks == 0
-            ? connection.sendWithoutResponse(request, version: version)
-            : connection.send(Kafka.Produce.self, request, version: version)
-                .flatMapThrowing { try self.check($0, acknowledges: sent) }
-        result.whenComplete { result in
-            let failure: (any Error)? = if case .failure(let error) = result { error } else { nil }
-            for completion in completions { completion(failure == nil) }
-            let waiters = self.state.withLock { state in
-                state.failure = state.failure ?? failure
-                state.accumulator.complete(leader, bytes: bytes)
-                return exchange(&state.waiters, with: [])
+            ? route.connection.sendWithoutResponse(request, version: route.version)
+                .map { Set<Int32>() }
+            : route.connection.send(Kafka.Produce.self, request, version: route.version)
+                .flatMapThrowing { try self.partitionsToRetry(in: $0, to: sent) }
+        result.whenComplete { self.complete(sent, to: leader, $0) }
+    }
+
+    private func complete(
+        _ batches: [KafkaAccumulator.Batch], to leader: Int, _ result: Result<Set<Int32>, any Error>
+    ) {
+        let failure: (any Error)? = if case .failure(let error) = result { error } else { nil }
+        let retried = (try? result.get()) ?? []
+        let ended = batches.filter { !retried.contains($0.partition) }
+        for completion in ended.lazy.flatMap(\.completions) { completion(failure == nil) }
+        let needsRerouting = state.withLock { state in
+            state.accumulator.complete(
+                leader, ended: ended, retrying: batches.filter { retried.contains($0.partition) })
+            return state.accumulator.needsRerouting
+        }
+        if needsRerouting, failure == nil { Task { await self.reroute() } }
+        resume(after: failure)
+    }
+
+    private func resume(after failure: (any Error)?) {
+        let waiters = state.withLock { state in
+            state.failure = state.failure ?? failure
+            return exchange(&state.waiters, with: [])
+        }
+        for waiter in waiters { waiter.resume() }
+        scheduleSend()
+    }
+
+    /// Connects to the current leaders, and resumes with the batches that have failed.
+    private func reroute() async {
+        do {
+            try await Task.sleep(for: Self.retryBackoff)
+            let current = try await client.describeTopic(topic.name, isNew: false)
+            var routes: [Route] = []
+            for leader in current.leaders {
+                routes.append(
+                    try Self.route(over: try await client.connect(to: leader.address, on: loop)))
             }
-            for waiter in waiters { waiter.resume() }
-            self.scheduleSend()
+            loop.execute { [routes] in
+                let old = self.state.withLock { state in
+                    state.accumulator.reroute(to: current)
+                    return exchange(&state.routes, with: routes)
+                }
+                for route in old { route.connection.close() }
+                self.resume(after: nil)
+            }
+        } catch {
+            resume(after: error)
         }
     }
 
-    private func check(_ response: Kafka.Produce.Response, acknowledges sent: [Int32]) throws {
+    private func partitionsToRetry(
+        in response: Kafka.Produce.Response, to sent: [KafkaAccumulator.Batch]
+    ) throws -> Set<Int32> {
         let results = response.topics.flatMap(\.partitions)
-        for result in results {
-            guard let code = result.error else { continue }
-            throw KafkaFailure(
-                action: "produce to \(topic.name)-\(result.partition)", code: code,
-                message: result.errorMessage)
-        }
-        guard results.map(\.partition).sorted() == sent.sorted() else {
+        guard results.map(\.partition).sorted() == sent.map(\.partition).sorted() else {
             throw CommandFailure(
                 "a Produce response does not match the partitions of its request; see the brokers' logs"
             )
         }
+        var retried: Set<Int32> = []
+        for result in results {
+            guard let code = result.error else { continue }
+            // The batches after a failed one are out of sequence.
+            guard code.isRetriable || code == .outOfOrderSequenceNumber,
+                sent.allSatisfy({ $0.attempts < Self.maxAttempts })
+            else {
+                throw KafkaFailure(
+                    action: "produce to \(topic.name)-\(result.partition)", code: code,
+                    message: result.errorMessage)
+            }
+            retried.insert(result.partition)
+        }
+        return retried
     }
 }
