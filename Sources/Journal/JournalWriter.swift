@@ -18,8 +18,9 @@ struct JournalWriter {
     private var buffer = ByteBuffer()
     private var fileSize: Int
 
-    /// The file is extended with zeros for this many more frames, because a sync that changes no file size takes about
-    /// half the time. A longer extension would delay the frame that pays for it.
+    /// The file is extended with zeros for this many more frames.
+    ///
+    /// A sync that changes no file size takes about half the time, but a long extension delays the frame that pays for it.
     private static let growthFrames = 7
     private static let maxGrowthBytes = 256 << 10
     private static let zeros = [UInt8](repeating: 0, count: JournalHeader.blockBytes)
