@@ -119,7 +119,9 @@ class Journal:
         paths = sorted(self.segments)
         for path, following in zip(paths, paths[1:]):
             last = self.segments[path][max(self.segments[path])]
-            if folder_of(path) == folder_of(following) and self._has(last, durable=True) is False:
+            # Retention may retire a segment before that flush; its old name stays durable for a while.
+            if (folder_of(path) == folder_of(following) and self._has(last, durable=True) is False
+                    and self._has(last, durable=False) is not None):
                 return f"{path} is sealed, but offset {last.last} is durable only in the journal"
 
     def replay_trouble(self):
